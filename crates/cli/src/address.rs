@@ -1,4 +1,4 @@
-//! Parses addresses that users write.
+//! Parses user-supplied network addresses.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
@@ -38,7 +38,7 @@ impl HostPort {
 /// Validates PD URLs (`scheme://host:port`), and returns them sorted and deduplicated.
 ///
 /// `default_https` selects the scheme for a bare `host:port` and for `pd://host:port`. If it is
-/// `None`, both forms are rejected, as in the original pump and drainer.
+/// `None`, both forms are rejected, as in the Go pump and drainer.
 ///
 /// # Errors
 /// Describes the first invalid URL.

@@ -24,7 +24,7 @@ pub(crate) struct Arguments {
 }
 
 impl Flag {
-    /// Converts the flag to an argument of clap.
+    /// Converts the flag to a clap argument.
     pub fn to_arg(&self) -> Arg {
         let arg = Arg::new(self.name).long(self.name).action(ArgAction::Append);
         let arg = match self.implied_value {

@@ -1,4 +1,5 @@
-//! The flags with which a printed command reaches the cluster of the program that prints it.
+//! Builds the connection flags for a suggested command, so that it connects to the same cluster as
+//! the program that prints it.
 
 use std::path::{Path, PathBuf};
 
@@ -6,8 +7,9 @@ use binlog_types::TlsConfig;
 
 use crate::operator::shell_word;
 
-/// Returns `-from` and the TLS flags for binlogctl or reparo, quoted for a shell. `cluster_dir`
-/// is empty unless the cluster is embedded. The flags work in every directory.
+/// Returns `-from` and the TLS flags for binlogctl or reparo, quoted for a shell. `cluster_dir` is
+/// empty unless the cluster is embedded. Paths are made absolute, so that the flags work from any
+/// working directory.
 pub fn cluster_flags(pd_urls: &[String], cluster_dir: &Path, tls: &TlsConfig) -> String {
     let source = if cluster_dir.as_os_str().is_empty() {
         format!("pd://{}", pd_addresses(pd_urls))

@@ -1,4 +1,5 @@
-//! Declares each setting once: its field and type, its flag and key, its default, and its help.
+//! Declares each configuration option in one place: its field and type, its flag and configuration
+//! file key, its default, and its help text.
 
 use serde::de::DeserializeOwned;
 use toml::Value;

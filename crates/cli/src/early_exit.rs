@@ -1,4 +1,4 @@
-//! How a program ends before it has begun its work.
+//! Exits that happen before a program starts its work, such as for `-help` or a usage error.
 
 use std::io::{self, Write as _};
 use std::process::ExitCode;
@@ -14,8 +14,8 @@ pub enum EarlyExit {
     Help(String),
     /// An invalid command line: printed to stderr, exit code 2.
     Usage(String),
-    /// An invalid value, file or environment, or a failed start: written as a line of the log, exit
-    /// code 1.
+    /// An invalid value, file or environment variable, or a startup failure: written as a log line,
+    /// exit code 1.
     Fatal {
         /// What failed.
         message: String,
@@ -25,8 +25,8 @@ pub enum EarlyExit {
 }
 
 impl EarlyExit {
-    /// Prints the text, and returns the exit code. The log has not started yet, so `log_output`
-    /// says where to write the line of a [`EarlyExit::Fatal`].
+    /// Prints the text, and returns the exit code. Logging is not initialized yet, so `log_output`
+    /// determines where the line of a [`EarlyExit::Fatal`] is written.
     pub fn report(self, log_output: LogTo) -> ExitCode {
         match self {
             EarlyExit::Print(text) | EarlyExit::Help(text) => {

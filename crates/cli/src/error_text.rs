@@ -1,4 +1,4 @@
-//! Joins the texts of an error and its causes.
+//! Formats an error together with its chain of causes.
 
 use binlog_types::message_without_values;
 

@@ -1,4 +1,4 @@
-//! The table of a program's settings: flags, and keys of its configuration file.
+//! The table of a program's configuration options: its flags, and its configuration file keys.
 
 use toml::Value;
 

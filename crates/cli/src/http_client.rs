@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 /// The size limit for a response body. The largest one that we expect is TiDB's metrics page.
 const MAX_BODY_BYTES: usize = 16 << 20;
 
-/// Why a request got no complete answer. The text includes all causes.
+/// Why a request did not get a complete response. The message includes all causes.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct HttpError(String);
@@ -30,12 +30,12 @@ impl From<hyper::Error> for HttpError {
     }
 }
 
-/// Sends `request`, reads the whole answer, and closes the connection. The caller must set a
+/// Sends `request`, reads the whole response, and closes the connection. The caller must set a
 /// timeout.
 ///
 /// # Errors
-/// If the connection breaks, or if the answer is not HTTP or too long. The caller checks the status
-/// code.
+/// If the connection breaks, or if the response is not HTTP or is too long. The caller checks the
+/// status code.
 pub async fn send_http<S>(stream: S, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,

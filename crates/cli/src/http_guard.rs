@@ -1,8 +1,8 @@
-//! Decides who may call the HTTP endpoints that change a node or show its data.
+//! Access control for the HTTP endpoints that modify a node or expose its data.
 //!
-//! The endpoints inherited from the Go version of TiDB Binlog ("the original") are open by default,
-//! because its `binlogctl` sends no token. Set `http-guard-all` to protect them. New endpoints are
-//! always protected if they change something or show rows.
+//! The endpoints inherited from the Go implementation (the `originals` in identifiers) are open by
+//! default, because its `binlogctl` sends no token. Set `http-guard-all` to protect them. New
+//! endpoints are always protected if they change something or show rows.
 
 use std::path::PathBuf;
 
@@ -31,7 +31,7 @@ pub struct TokenError {
     why: String,
 }
 
-/// The answer to a caller who may not use an endpoint.
+/// The response to an unauthorized caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CallRefused;
 
@@ -47,12 +47,13 @@ impl HttpGuard {
         Ok(guard)
     }
 
-    /// Requires authorisation for all `routes`.
+    /// Requires authorization for all `routes`.
     pub fn protect<S: Clone + Send + Sync + 'static>(&self, routes: Router<S>) -> Router<S> {
         routes.route_layer(from_fn_with_state(self.clone(), check_request))
     }
 
-    /// Requires authorisation for the original's endpoints, but only if `http-guard-all` is set.
+    /// Requires authorization for endpoints inherited from the Go implementation, but only if
+    /// `http-guard-all` is set.
     pub fn protect_originals<S: Clone + Send + Sync + 'static>(
         &self,
         routes: Router<S>,

@@ -1,8 +1,8 @@
-//! Serves the HTTP port of a drainer or an arbiter. Memory and open files stay bounded, whatever
-//! the clients do.
+//! Serves the HTTP port of a drainer or an arbiter, with bounded memory and file descriptors
+//! regardless of client behavior.
 //!
-//! All requests to these ports are small and short. So if there are too many connections, the
-//! oldest one is closed: clients that are slow or silent cannot keep a new one out.
+//! All requests to these ports are small and short-lived, so at the connection limit the oldest
+//! connection is closed. Slow or idle clients therefore cannot lock out new ones.
 
 use std::collections::VecDeque;
 use std::pin::pin;

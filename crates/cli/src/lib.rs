@@ -1,16 +1,17 @@
-//! The parts that all programs share: settings, log, signals, addresses, TLS for servers, access
-//! control of HTTP endpoints, and metrics of the process.
+//! Infrastructure shared by all programs: configuration, logging, signals, addresses, server-side
+//! TLS, access control for HTTP endpoints, and process metrics.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! [`settings!`] declares each setting of a [`Program`] once. That gives the command line, the keys
-//! of the file, the variables of the environment, the help, the manual page, the completions and
-//! `docs/reference/configuration.md`. [`Program::load`] reads the settings into the program's own
-//! `Config`. The command line overrides the environment, the environment overrides the file, and
-//! the file overrides the defaults.
+//! A configuration option appears in many places, which must stay consistent. [`settings!`]
+//! therefore declares each option of a [`Program`] once, and the command-line flags, configuration
+//! file keys, environment variables, help text, manual page, shell completions and
+//! `docs/reference/configuration.md` are all derived from that declaration. [`Program::load`] reads
+//! the options into the program's own `Config`. The command line overrides the environment, the
+//! environment overrides the file, and the file overrides the defaults.
 //!
 //! The macro in [`declare`] turns each field into a [`Flag`]. `arguments.rs` parses the command
-//! line by these flags, `load.rs` merges all sources, and `refusals.rs` rejects harmful values.
+//! line using these flags, `load.rs` merges all sources, and `refusals.rs` rejects harmful values.
 //! `help.rs` and `reference.rs` print the flags. For a server, [`serve_http`] accepts connections
 //! through [`tls`], and [`HttpGuard`] decides who may call an endpoint.
 

@@ -1,5 +1,5 @@
-//! Reads a program's settings from the command line, the environment, a TOML file and the defaults,
-//! in this order of precedence.
+//! Loads a program's configuration from the command line, the environment, a TOML file and the
+//! defaults, in this order of precedence.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -29,19 +29,18 @@ struct KnownKey {
     flag: Option<&'static Flag>,
 }
 
-/// The settings of a program.
+/// A program's configuration, merged from all sources.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoadedConfig<C> {
-    /// The settings as the program reads them.
+    /// The typed configuration.
     pub config: C,
-    /// The settings as JSON without secrets, for the log.
+    /// The configuration as JSON with secrets redacted, for the log.
     pub redacted_json: String,
 }
 
 impl Program {
-    /// Like [`Program::load`], and also calls `check`. Handles `-config-check`, which ends the
-    /// program after the checks, and `-dump-config`, which prints the settings even if they are
-    /// invalid.
+    /// Like [`Program::load`], but also calls `check`. Handles `-config-check`, which exits after
+    /// validation, and `-dump-config`, which prints the configuration even if it is invalid.
     pub fn load_checked<C: DeserializeOwned>(
         &self,
         args: impl IntoIterator<Item = OsString>,
@@ -84,7 +83,7 @@ impl Program {
         Ok(LoadedConfig { config, redacted_json })
     }
 
-    /// Reads the settings into `C`. `args` does not include the program's name.
+    /// Loads the configuration into `C`. `args` does not include the program's name.
     pub fn load<C: DeserializeOwned>(
         &self,
         args: impl IntoIterator<Item = OsString>,
@@ -98,13 +97,14 @@ impl Program {
         self.parse_arguments(args.iter().cloned()).ok()?.values.remove("config")
     }
 
-    /// Whether `args` has `-config-check`, so that the program must not reach any server.
+    /// Whether `args` contains `-config-check`, in which case the program must not contact any
+    /// server.
     pub fn only_checks(&self, args: &[OsString]) -> bool {
         self.parse_arguments(args.iter().cloned()).is_ok_and(|found| found.is_on("config-check"))
     }
 
-    /// Returns the settings that this program has if `-config` is its only flag, or if it has no
-    /// flags.
+    /// Returns the configuration that this program would have with `-config` as its only flag, or
+    /// with no flags.
     pub fn preset_values(
         &self,
         config_path: Option<&str>,

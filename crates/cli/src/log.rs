@@ -21,10 +21,10 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::rotate::{MAX_LOG_BYTES, RotatingFile};
 
-/// The output of the log if no file is configured.
+/// Where the log goes if no file is configured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogTo {
-    /// For pumps, as in the Go version of TiDB Binlog.
+    /// For pumps, as in the Go implementation.
     Stdout,
     /// For programs that write data to stdout.
     Stderr,

@@ -1,5 +1,5 @@
-//! How to log in to a database server. A URL, a program's settings and an option file each know a
-//! part of that.
+//! Connection parameters for a database server, merged from a URL, the program's configuration and
+//! a `mysql` option file, each of which may supply some of them.
 
 use binlog_types::{SslMode, TlsConfig};
 
@@ -9,7 +9,7 @@ use crate::user_file::user_path;
 /// The options of the `mysql` client that [`Login::set_tls`] takes.
 pub const TLS_OPTIONS: [&str; 4] = ["ssl-mode", "ssl-ca", "ssl-cert", "ssl-key"];
 
-/// What one source says about a server and an account. An empty field says nothing.
+/// The server and account parameters from one source. An empty field is unspecified.
 #[derive(Clone, Default)]
 pub struct Login {
     /// A name or an IP address, without brackets.
@@ -22,7 +22,7 @@ pub struct Login {
     pub password: String,
     /// The files for TLS.
     pub tls: TlsConfig,
-    /// `None`: the files decide.
+    /// If `None`, the mode depends on which TLS files are set.
     pub ssl_mode: Option<SslMode>,
 }
 
@@ -33,7 +33,7 @@ impl std::fmt::Debug for Login {
 }
 
 impl Login {
-    /// Takes from `other` what this login lacks.
+    /// Fills in the unspecified fields from `other`.
     #[must_use]
     pub fn or(mut self, other: Login) -> Self {
         // A weaker source must not turn off the check that a CA asks for.
@@ -59,7 +59,8 @@ impl Login {
     /// Sets one of [`TLS_OPTIONS`].
     ///
     /// # Errors
-    /// For another option, or an unknown mode. The text has neither, as they may be a password.
+    /// For any other option, or an unknown mode. The message includes neither the option nor the
+    /// value, because they may be part of a password.
     pub fn set_tls(&mut self, option: &str, value: &str) -> Result<(), &'static str> {
         let path = user_path(value).display().to_string();
         match option {

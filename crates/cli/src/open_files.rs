@@ -1,5 +1,5 @@
-//! Raises the limit of open files. A pump needs one for each client, and reparo one for each file
-//! of a relay log.
+//! Raises the limit on open files. A pump needs a file descriptor for each client, and reparo needs
+//! one for each relay log file.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

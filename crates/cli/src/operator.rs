@@ -1,4 +1,4 @@
-//! Finds out who runs this program, where, and with which command line, for the action log.
+//! Determines the user, host and command line of this process, for the action log.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use binlog_types::{ActionEntry, Ts, hides_values};
 
 use crate::show::{REDACTED, is_secret, without_password};
 
-/// Starts an entry of the action log for this process. `now` is the present time.
+/// Creates an action log entry for this process, with the timestamp `now`.
 pub fn new_action_entry(now: Ts) -> ActionEntry {
     let args: Vec<String> =
         std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
@@ -76,7 +76,7 @@ fn command_text(args: &[String]) -> String {
     words.join(" ")
 }
 
-/// Quotes a text so that a shell reads it as one word.
+/// Quotes a string so that a shell reads it as one word.
 pub fn shell_word(text: &str) -> String {
     let needs_no_quotes = |c: char| c.is_alphanumeric() || "-_./:,=@%+".contains(c);
     if !text.is_empty() && text.chars().all(needs_no_quotes) {

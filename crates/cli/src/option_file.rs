@@ -16,10 +16,10 @@ use crate::user_file::{read_user_file, user_path};
 const GROUPS: [&str; 5] = ["client", "mysql", "client-server", "client-mariadb", "mariadb-client"];
 const MAX_INCLUDE_DEPTH: usize = 10;
 
-/// Reads the file of `-defaults-file`. An empty `path` gives an empty login.
+/// Reads the option file given by `-defaults-file`. An empty `path` yields an empty login.
 ///
 /// # Errors
-/// If the file cannot be read, or has nothing for the client.
+/// If the file cannot be read, or has no client options.
 pub fn read_option_file(path: &str) -> Result<Login, String> {
     if path.is_empty() {
         return Ok(Login::default());
@@ -29,7 +29,7 @@ pub fn read_option_file(path: &str) -> Result<Login, String> {
     reader.finish().map_err(|why| format!("-defaults-file {path}: {why}"))
 }
 
-/// Says what in the file of `-defaults-file` may explain a refused login.
+/// Returns hints about anything in the `-defaults-file` that may explain a failed login.
 pub fn option_file_hints(path: &str) -> Vec<String> {
     let mut reader = Reader::default();
     if reader.file(&user_path(path), 0).is_err() {

@@ -1,4 +1,4 @@
-//! Describes a program: its help, and its settings in groups.
+//! Describes a program: its help text, and its groups of configuration options.
 
 use crate::flags::{Flag, Group};
 

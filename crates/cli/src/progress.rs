@@ -1,4 +1,4 @@
-//! Shows the progress of a long task: with a bar on a terminal, or else with lines in the log.
+//! Reports the progress of a long task, as a progress bar on a terminal and as log lines otherwise.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub fn time_left(elapsed: Duration, done: u64, total: u64) -> String {
     format!(", about {seconds:.0} s left")
 }
 
-/// The progress of one piece of work. Its bar vanishes when this is dropped.
+/// The progress of one task. Dropping it removes the progress bar.
 #[derive(Debug)]
 pub struct Progress {
     /// The bar, or `None` if stderr is not a terminal.
@@ -35,7 +35,8 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Shows the bar, and starts to measure the time. Earlier runs have done `start` of `total`.
+    /// Shows the bar, and starts the clock. `start` is how much of `total` earlier runs have
+    /// completed.
     pub fn start(start: u64, total: u64) -> Self {
         let target = ProgressDrawTarget::stderr();
         let bar = (!target.is_hidden()).then(|| {
@@ -51,8 +52,8 @@ impl Progress {
         self.started_at.elapsed()
     }
 
-    /// Moves the bar to `done`, and puts `text` beside it. Without a bar, returns the [`time_left`]
-    /// whenever the caller should log a line.
+    /// Advances the bar to `done`, and labels it with `text`. If there is no bar, returns the
+    /// [`time_left`] whenever the caller should log a line.
     pub fn update(&mut self, done: u64, text: impl FnOnce() -> String) -> Option<String> {
         let left = time_left(
             self.elapsed(),

@@ -1,11 +1,11 @@
-//! Writes the settings of programs as Markdown tables, for `docs/reference/configuration.md`.
+//! Generates the Markdown tables of configuration options for `docs/reference/configuration.md`.
 
 use crate::{Flag, Group, Program};
 
 const FOR_ALL: &str = "For all commands";
 
-/// Lists all settings of a program. Pass several `commands` if they accept different settings. If a
-/// setting does not apply to all commands, its row or its group says which ones accept it.
+/// Lists all options of a program. Pass several `commands` if they accept different options. If an
+/// option does not apply to all commands, its row or its group lists the ones that accept it.
 pub fn markdown_reference(commands: &[(&str, &Program)]) -> String {
     let mut groups: Vec<(&Program, &Group)> = Vec::new();
     for (_, program) in commands {

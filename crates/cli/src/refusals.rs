@@ -1,4 +1,4 @@
-//! Refuses settings that have the right type, but would do harm. The checks apply to every program.
+//! Rejects option values that are well-typed but harmful. These checks apply to every program.
 
 use toml::{Table, Value};
 

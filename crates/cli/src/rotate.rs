@@ -1,4 +1,4 @@
-//! A log file that is rotated by size, as in the Go version of TiDB Binlog.
+//! A log file that is rotated by size, as in the Go implementation.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};

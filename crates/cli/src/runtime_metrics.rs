@@ -1,5 +1,5 @@
-//! Reports memory and thread statistics under Go's metric names, so that the original's dashboards
-//! keep working.
+//! Reports memory and thread statistics under Go's metric names, so that dashboards for the Go
+//! implementation keep working.
 //!
 //! Metrics with no equivalent in Rust, such as the garbage collector's metrics, are always 0.
 

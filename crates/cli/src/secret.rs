@@ -1,5 +1,5 @@
-//! Encrypts passwords in configuration files, as the Go version of TiDB Binlog does:
-//! `base64(IV ‖ '@' ‖ AES-CFB(text))`.
+//! Encrypts passwords in configuration files, in the format of the Go implementation: `base64(IV ‖
+//! '@' ‖ AES-CFB(text))`.
 
 use aes::cipher::{AsyncStreamCipher as _, KeyIvInit as _};
 use base64::Engine as _;
@@ -20,7 +20,7 @@ pub struct SecretKey {
 /// Why a key or a password is refused. The message never contains the secret.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum SecretError {
-    /// `BINLOG_SECRET_KEY` has a wrong form.
+    /// `BINLOG_SECRET_KEY` is malformed.
     #[error("secretKey not valid: BINLOG_SECRET_KEY must be 16, 24 or 32 bytes in hex")]
     InvalidKey,
     /// The text was not encrypted by [`SecretKey::encrypt`], or it was encrypted with another key.
@@ -59,12 +59,12 @@ impl std::fmt::Debug for SecretKey {
 }
 
 impl SecretKey {
-    /// Whether this is the default key, which everybody knows.
+    /// Whether this is the default key, which is publicly known.
     pub fn is_default(&self) -> bool {
         self.is_default
     }
 
-    /// Encrypts a password, each time with a new initialisation vector.
+    /// Encrypts a password with a fresh random initialization vector.
     pub fn encrypt(&self, text: &str) -> String {
         let iv: [u8; IV_LEN] = rand::random();
         let mut data = text.as_bytes().to_vec();
@@ -80,7 +80,7 @@ impl SecretKey {
         STANDARD.encode([&iv[..], b"@", &data].concat())
     }
 
-    /// Decrypts a password that [`SecretKey::encrypt`] or the Go version encrypted.
+    /// Decrypts a password that [`SecretKey::encrypt`] or the Go implementation encrypted.
     ///
     /// # Errors
     /// [`SecretError::InvalidCiphertext`] if the text is malformed, or was encrypted with another

@@ -6,25 +6,25 @@ use crate::address::HostPort;
 use crate::cluster_flags::tls_files;
 use crate::login::Login;
 
-/// A database server, as a flag names it.
+/// The connection URL of a database server, as given in a flag.
 #[derive(Clone, Debug, Default)]
 pub struct ServerUrl {
-    /// The server, the account and TLS. It has no password.
+    /// The server, the account and the TLS options. It never contains a password.
     pub login: Login,
-    /// Empty: the URL names none.
+    /// The database, or an empty string if the URL names none.
     pub database: String,
 }
 
-/// What is wrong with the URL of a server. The program says what to write instead.
+/// Why a connection URL is invalid. The calling program supplies the message and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ServerUrlError {
-    /// It names something else than a server.
+    /// The URL has a scheme other than `mysql://`, or has no scheme and is not a server address.
     Scheme,
     /// It has a password, which other users of the machine could see.
     Password,
     /// The host or the port is invalid.
     Address,
-    /// An option is wrong, for this reason.
+    /// An option is invalid, for the given reason.
     Option(String),
 }
 
@@ -32,7 +32,7 @@ impl ServerUrl {
     /// Parses a URL.
     ///
     /// # Errors
-    /// If it has another form, or names a file that cannot be read.
+    /// If it is malformed, or names a file that cannot be read.
     pub fn parse(url: &str) -> Result<Self, ServerUrlError> {
         let after_scheme = url.strip_prefix("mysql://");
         let (server, options) = split_options(after_scheme.unwrap_or(url));
@@ -63,7 +63,8 @@ impl ServerUrl {
         Ok(ServerUrl { login, database: decode(database.trim_end_matches('/')) })
     }
 
-    /// Returns the options with their `?`, or an empty text. They work in every directory.
+    /// Returns the query string including its `?`, or an empty string. Its paths are absolute, so
+    /// it works from any working directory.
     pub fn options(&self) -> String {
         let mode = self.login.ssl_mode.map(|mode| format!("ssl-mode={}", mode.name()));
         let files =

@@ -1,4 +1,4 @@
-//! Settings that several programs have.
+//! Configuration options that several programs share.
 
 use crate::{Flag, Group};
 
@@ -10,7 +10,7 @@ pub const HTTP_TOKEN_FILE: Flag = Flag::text(
      machine may call them.",
 );
 
-/// Also protects the HTTP endpoints inherited from the Go version.
+/// Also protects the HTTP endpoints inherited from the Go implementation.
 pub const HTTP_GUARD_ALL: Flag = Flag::switch(
     "http-guard-all",
     "Also protect the endpoints that the binlogctl of TiDB Binlog's Go version uses. It can then \
@@ -47,7 +47,7 @@ pub const TLS: Group = Group::new(
 pub const LOG_LEVEL: Flag =
     Flag::text("L", "LEVEL", "debug, info, warn, error or fatal.").key("log-level").default("info");
 
-/// The log of a program that writes it to standard error.
+/// The logging options of a program that logs to standard error.
 pub const LOG: Group = Group::new(
     "Log",
     &[

@@ -1,4 +1,4 @@
-//! Shows a program's settings without its secrets.
+//! Prints a program's configuration with secrets redacted.
 
 use toml::{Table, Value};
 

@@ -39,7 +39,7 @@ pub async fn shutdown_signal() -> std::io::Result<&'static str> {
     Ok(catch_signals()?.await)
 }
 
-/// Runs `task`, and cancels `stop` when `shutdown` ends. The task watches that token.
+/// Runs `task`, and cancels `stop` when `shutdown` completes. The task must watch that token.
 pub async fn stop_on<T>(
     shutdown: impl Future<Output = ()>,
     stop: &CancellationToken,

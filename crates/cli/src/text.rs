@@ -15,7 +15,7 @@ pub fn counted<N: Display + PartialEq + From<u8>>(number: N, noun: &str) -> Stri
     format!("{number} {noun}{}", if number == N::from(1) { "" } else { "s" })
 }
 
-/// Cuts `text` to at most `width` characters, and marks the cut with an ellipsis.
+/// Truncates `text` to at most `width` characters, marking the truncation with an ellipsis.
 pub fn truncated(text: &str, width: usize) -> String {
     match text.chars().nth(width) {
         Some(_) => text.chars().take(width.saturating_sub(1)).chain(['…']).collect(),
@@ -23,7 +23,7 @@ pub fn truncated(text: &str, width: usize) -> String {
     }
 }
 
-/// The number of lines that [`wrapped`] makes of these texts.
+/// The total number of lines in these texts after they are [`wrapped`].
 pub fn height<'a>(texts: impl IntoIterator<Item = &'a String>) -> usize {
     texts.into_iter().map(|text| wrapped(text).lines().count()).sum()
 }

@@ -87,11 +87,11 @@ impl Handshake {
         Ok(Handshake { tls: Some(TlsAcceptor::from(Arc::new(config))), allowed_names })
     }
 
-    /// Makes the handshake, and checks the client's certificate if one is needed. Without TLS,
-    /// returns the connection as it is.
+    /// Performs the handshake, and verifies the client's certificate if one is required. Without
+    /// TLS, returns the connection unchanged.
     ///
     /// # Errors
-    /// A text that says why the client was refused.
+    /// The reason why the client was rejected.
     pub async fn accept(&self, stream: TcpStream) -> Result<Connection, String> {
         let Some(acceptor) = &self.tls else { return Ok(Connection::Plain(stream)) };
         let stream = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream))

@@ -1,4 +1,4 @@
-//! Reads the files with settings that a user names.
+//! Reads user-supplied configuration files.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 /// Parsing needs many times the size of a file in memory.
 const MAX_MIB: u64 = 32;
 
-/// Reads a file with settings. A pipe, as in `<(…)`, gives the same bytes each time.
+/// Reads a configuration file. The content of a pipe, as from `<(…)`, is cached, so that it can be
+/// read more than once.
 ///
 /// # Errors
 /// If the file cannot be read, or is too large.
@@ -37,7 +38,8 @@ pub(crate) fn read_limited(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Makes a path absolute, and expands the `~/` that a shell leaves after `=` and in quotes.
+/// Makes a path absolute, and expands a leading `~/`, which shells do not expand after `=` or
+/// inside quotes.
 pub fn user_path(text: &str) -> PathBuf {
     match (text.strip_prefix("~/"), std::env::home_dir()) {
         (Some(rest), Some(home)) => home.join(rest),

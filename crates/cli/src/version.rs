@@ -38,7 +38,7 @@ fn architecture() -> &'static str {
     }
 }
 
-/// The text that `-V` prints, with the same labels as in the Go version of TiDB Binlog.
+/// The text that `-V` prints, with the same labels as in the Go implementation.
 pub fn version_text() -> String {
     let BuildInfo { release, commit, build_time, go_version, platform } = build_info();
     format!(
