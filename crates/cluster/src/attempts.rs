@@ -1,4 +1,4 @@
-//! Waits between the attempts of a call, until its time is up.
+//! Backs off between the retries of a call until its deadline.
 
 use std::time::Duration;
 

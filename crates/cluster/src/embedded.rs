@@ -58,15 +58,15 @@ pub struct OracleLock {
 }
 
 impl OracleLock {
-    /// No oracle has handed out a timestamp above this one.
+    /// The persisted upper bound for timestamps: no oracle has allocated one above it.
     pub fn ceiling(&self) -> Ts {
         Ts::new(self.file.ceiling)
     }
 
-    /// Saves a higher ceiling. Blocks on the disk.
+    /// Persists a higher ceiling. Blocks on disk I/O.
     ///
     /// # Errors
-    /// When the file cannot be written. The ceiling does not change then.
+    /// When the file cannot be written. The ceiling then stays unchanged.
     pub fn raise_ceiling(&mut self, ceiling: Ts) -> Result<(), Error> {
         let new_file = OracleFile { ceiling: ceiling.raw(), ..self.file.clone() };
         files::write_json(&self.path, &new_file)?;
@@ -143,7 +143,8 @@ impl EmbeddedCluster {
         Ok(Some(OracleLock { path, file, _lock: lock }))
     }
 
-    /// The address of the pump that runs the oracle, as `host:port`. None: no pump has run it yet.
+    /// The address of the pump that runs the oracle, as `host:port`, or `None` if no pump has run
+    /// it yet.
     ///
     /// # Errors
     /// When the directory cannot be read.

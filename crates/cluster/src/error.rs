@@ -14,7 +14,7 @@ use tonic::Status;
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// An invalid URL of PD.
+    /// An invalid PD URL.
     #[error(
         "unusable address {url:?}: {why}; write host:port, http://host:port or https://host:port"
     )]
@@ -32,7 +32,7 @@ pub enum Error {
         /// What is wrong.
         why: String,
     },
-    /// None of PD's servers could name a leader.
+    /// No PD member reported a leader.
     #[error(
         "no PD leader found at {urls}: {last_error}{}",
         tls_advice(.urls, .last_error).unwrap_or("; check pd-urls and that PD is up")
@@ -60,7 +60,7 @@ pub enum Error {
         call: &'static str,
         /// The last endpoint that was tried.
         endpoint: String,
-        /// For how long the call was tried.
+        /// How long the call was retried.
         waited: Duration,
         /// The last failure.
         status: Box<Status>,
@@ -72,10 +72,10 @@ pub enum Error {
         call: &'static str,
         /// The last endpoint that was tried.
         endpoint: String,
-        /// PD's text.
+        /// PD's error message.
         message: String,
     },
-    /// PD or the oracle sent an invalid answer.
+    /// PD or the oracle sent an invalid response.
     #[error("{call}: {endpoint} sent an invalid answer: {why}")]
     InvalidAnswer {
         /// The call.
@@ -92,7 +92,7 @@ pub enum Error {
         call: &'static str,
         /// The key, in hex.
         key: String,
-        /// For how long the call was tried.
+        /// How long the call was retried.
         waited: Duration,
         /// The last region error.
         last_error: String,
@@ -104,20 +104,20 @@ pub enum Error {
         key: String,
         /// The transaction.
         start_ts: StartTs,
-        /// For how long the call was tried.
+        /// How long the call was retried.
         waited: Duration,
     },
-    /// TiKV refused a key.
+    /// TiKV returned a key error.
     #[error("{call} failed for key {key}: {why}")]
     KeyRefused {
         /// The call.
         call: &'static str,
         /// The key, in hex.
         key: String,
-        /// TiKV's text.
+        /// TiKV's error message.
         why: String,
     },
-    /// An operation of etcd failed repeatedly, at all endpoints.
+    /// An etcd operation failed repeatedly, at all endpoints.
     #[error(
         "etcd at {endpoint}: {operation} failed{}: {why}{}",
         tried_for(.waited),
@@ -128,7 +128,7 @@ pub enum Error {
         operation: &'static str,
         /// The last endpoint that was tried.
         endpoint: String,
-        /// For how long the operation was tried.
+        /// How long the operation was retried.
         waited: Duration,
         /// The last failure.
         why: String,
@@ -188,7 +188,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the same call may succeed later, without a change of the settings.
+    /// Whether the same call may succeed later, without a configuration change.
     pub fn is_retryable(&self) -> bool {
         match self {
             Error::NoPdLeader { .. }

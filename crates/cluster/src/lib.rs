@@ -1,9 +1,13 @@
-//! Clients of PD, TiKV and etcd, the registry of pumps and drainers, and the embedded cluster,
-//! which replaces PD on one machine.
+//! Clients for PD, TiKV and etcd, the registry of pumps and drainers, and the embedded cluster,
+//! which replaces PD on a single machine.
+//!
+//! Nodes register in PD's etcd with the same keys and JSON format as the Go implementation, because
+//! TiDB and the Go components read these entries. The entries do not expire, so each running node
+//! also holds a separate lease on its name.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! - [`PdClient`]: the cluster's id, timestamps, regions, service safe points;
+//! - [`PdClient`]: the cluster ID, timestamps, regions and service safe points;
 //! - [`TikvClient`]: TiDB's schema, and the outcome of transactions;
 //! - [`SchemaFollower`]: follows TiDB's schema history in TiKV;
 //! - [`Registry`]: the nodes, in etcd under `/tidb-binlog/v1/` or in a directory;

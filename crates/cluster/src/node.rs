@@ -1,5 +1,5 @@
-//! Registry entries of pumps and drainers. The JSON format matches the original (the Go version of
-//! TiDB Binlog), because TiDB and users' scripts read it.
+//! Registry entries of pumps and drainers. The JSON format matches the Go implementation's, because
+//! TiDB and users' scripts read it.
 
 use std::fmt;
 use std::str::FromStr;
@@ -39,7 +39,7 @@ impl fmt::Display for NodeKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeState {
-    /// The node works.
+    /// The node is running.
     Online,
     /// The node is stopping temporarily.
     Pausing,
@@ -70,10 +70,10 @@ impl fmt::Display for NodeState {
     }
 }
 
-/// A request of an operator to a running node.
+/// An operator's request to a running node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Stop for a while. Pumps keep the binlogs that a paused drainer still needs.
+    /// Stop temporarily. Pumps keep the binlogs that a paused drainer still needs.
     Pause,
     /// Leave the cluster. A pump waits until every drainer has read its binlogs.
     Close,
@@ -90,7 +90,7 @@ impl Action {
     }
 }
 
-/// A text that is not a [`NodeState`].
+/// A string that is not a valid [`NodeState`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("state {0} is illegal")]
 pub struct UnknownState(String);
@@ -110,8 +110,8 @@ impl FromStr for NodeState {
     }
 }
 
-/// The registry's entry of a node. The keys and their order are the original's. Unknown keys are
-/// ignored.
+/// A node's registry entry. The keys and their order match the Go implementation's. Unknown keys
+/// are ignored.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeStatus {
@@ -121,13 +121,13 @@ pub struct NodeStatus {
     pub host: String,
     /// The node's state.
     pub state: NodeState,
-    /// Always false, because the original never sets it.
+    /// Always false, because the Go implementation never sets it.
     #[serde(default)]
     pub is_alive: bool,
-    /// Always 0, as in the original.
+    /// Always 0, as in the Go implementation.
     #[serde(default)]
     pub score: i64,
-    /// Null if the original wrote the entry. Our nodes store their owner id here, see
+    /// Null if the Go implementation wrote the entry. Our nodes store their owner ID here, see
     /// [`NodeStatus::owner`].
     #[serde(default)]
     pub label: Option<serde_json::Value>,
@@ -178,8 +178,8 @@ impl NodeStatus {
         NodeStatus { label: Some(serde_json::json!({ "labels": { "owner": owner } })), ..self }
     }
 
-    /// The owner id, which identifies a pump's store or a drainer's directory. `None` if the
-    /// original wrote the entry.
+    /// The owner ID, which identifies a pump's store or a drainer's directory. `None` if the Go
+    /// implementation wrote the entry.
     pub fn owner(&self) -> Option<&str> {
         self.label.as_ref()?.pointer("/labels/owner")?.as_str()
     }
@@ -206,15 +206,15 @@ impl NodeStatus {
         self.label.as_ref()?.pointer("/labels/tables")?.as_str()
     }
 
-    /// Marks the entry as belonging to a pump that serves only readers which can join the parts of
-    /// a transaction.
+    /// Marks the entry as belonging to a pump that shares its cluster with pumps that capture other
+    /// tables. Such a pump serves only readers that can join the parts of a transaction.
     #[must_use]
     pub fn sharing(mut self) -> Self {
         self.label.get_or_insert_default()["labels"]["shared"] = "true".into();
         self
     }
 
-    /// Whether the entry has the mark of [`NodeStatus::sharing`].
+    /// Whether the entry has the label set by [`NodeStatus::sharing`].
     pub fn is_sharing(&self) -> bool {
         self.label.as_ref().is_some_and(|label| label.pointer("/labels/shared").is_some())
     }

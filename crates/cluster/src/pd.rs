@@ -1,7 +1,7 @@
-//! A client of PD.
+//! The PD client.
 //!
 //! [`PdClient`] builds the requests. `leader_client` sends them to the leader, and retries after a
-//! leader change. `tso` fetches timestamps over a stream of its own.
+//! leader change. `tso` fetches timestamps over a dedicated stream.
 
 mod leader_client;
 mod tso;
@@ -35,8 +35,8 @@ pub struct PdClient {
 }
 
 impl PdClient {
-    /// Connects to PD through any of `urls` (`host:port`, with or without a scheme), and finds all
-    /// other servers of PD.
+    /// Connects to PD through any of `urls` (`host:port`, with or without a scheme), and discovers
+    /// the other PD members.
     ///
     /// # Errors
     /// When no leader was found within ten seconds, or a URL or the TLS files cannot be used.
@@ -93,9 +93,9 @@ impl PdClient {
         Ok(Ts::new(answer.min_safe_point))
     }
 
-    /// Keeps TiKV's GC from deleting the versions above `wanted` for the time `ttl`, under the name
-    /// of a service. Returns the timestamp from which on TiKV has all versions: `wanted`, or a
-    /// later one if GC has passed it.
+    /// Sets a service safe point that keeps TiKV's GC from deleting the versions above `wanted` for
+    /// the duration `ttl`. Returns the timestamp from which TiKV still has all versions: `wanted`,
+    /// or a later one if GC has already passed it.
     ///
     /// # Errors
     /// When PD has not answered for ten seconds.
@@ -188,8 +188,8 @@ impl PdClient {
         Ok(self.client.call("GetAllStores", send, |answer| answer.header.as_ref()).await?.stores)
     }
 
-    /// Creates a new connection to a store. It connects when it is first used. `None`: PD does not
-    /// know the store.
+    /// Creates a new channel to a TiKV store, which connects on first use. Returns `None` if PD
+    /// does not know the store.
     ///
     /// # Errors
     /// When PD has not answered for ten seconds, or the store's address is invalid.

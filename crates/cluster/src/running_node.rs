@@ -44,8 +44,8 @@ impl RunningNode {
         }
     }
 
-    /// Sets whether the node's entry says that it is a pump that captures from TiKV, and which
-    /// tables.
+    /// Sets whether the node's entry marks it as a pump that captures from TiKV, and which tables
+    /// it captures.
     #[must_use]
     pub fn with_capture(self, captures: bool, captured_tables: Option<String>) -> Self {
         RunningNode { captures, captured_tables, ..self }
@@ -58,7 +58,7 @@ impl RunningNode {
         self
     }
 
-    /// Adds the mark of [`NodeStatus::sharing`] to the entries that the node writes from now on.
+    /// Adds the [`NodeStatus::sharing`] label to all entries that the node writes from now on.
     pub fn set_sharing(&self) {
         self.is_sharing.store(true, Ordering::Relaxed);
     }
@@ -68,7 +68,7 @@ impl RunningNode {
         &self.holder.node_id
     }
 
-    /// Where others reach the node, as `host:port`.
+    /// The node's advertised address, as `host:port`.
     pub fn host(&self) -> &str {
         &self.holder.host
     }
@@ -78,7 +78,7 @@ impl RunningNode {
         *self.state.borrow()
     }
 
-    /// A receiver that wakes at every change of the state.
+    /// A receiver that is notified of every state change.
     pub fn state_changes(&self) -> watch::Receiver<NodeState> {
         self.state.subscribe()
     }
@@ -126,7 +126,7 @@ impl RunningNode {
         Ok(replaced.filter(|entry| entry.owner() != Some(owner)))
     }
 
-    /// Sets the state, whatever it was before.
+    /// Sets the state unconditionally.
     pub fn set_state(&self, state: NodeState) {
         self.state.send_replace(state);
     }

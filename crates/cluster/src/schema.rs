@@ -1,23 +1,23 @@
 //! Reads the schema history of a TiDB cluster from TiKV, and follows its changes.
 //!
 //! [`SchemaFollower`] polls TiKV through `reader`, and asks `version_tracker` which versions are
-//! complete. `jobs` stores finished jobs, and `requests` holds those that readers ask for by id.
+//! complete. `jobs` stores finished jobs, and `requests` holds those that readers ask for by ID.
 //! `reload` reads the whole schema where jobs and diffs are not enough. `snapshot` and `collations`
-//! use `reader` for single reads, without a follower.
+//! use `reader` for one-off reads, without a follower.
 //!
-//! TiDB raises the *schema version* with every change. For each version, a *schema diff* lists the
-//! ids of the changed objects. The *job* of a finished DDL contains the full definition of the
-//! resulting object. The follower reads the jobs first. Some changes appear in no job, such as the
-//! second table of a partition exchange. For these, the follower reads the table from TiKV, as of
-//! that version.
+//! TiDB increments the *schema version* with every change. For each version, a *schema diff* lists
+//! the IDs of the changed objects. The *job* of a finished DDL contains the full definition of the
+//! resulting object, so the follower reads the jobs first. Some changes appear in no job, such as
+//! the second table of a partition exchange. For these, the follower reads the table from TiKV, as
+//! of that version.
 //!
-//! Tables that no job created, such as TiDB's system tables, come from a snapshot and get the
-//! version 0. If a DDL creates a table while the snapshot is read, the table is in TiKV before its
-//! job is in the history. The follower recognises such a table by its diff, and does not add it to
-//! the snapshot.
+//! Tables that no job created, such as TiDB's system tables, come from a snapshot and are assigned
+//! version 0. If a DDL creates a table while the snapshot is being read, the table is in TiKV
+//! before its job is in the history. The follower recognizes such a table by its diff, and does not
+//! add it to the snapshot.
 //!
-//! Each poll reads all data at one timestamp. A version counts as complete when its job was read,
-//! or when the follower knows that it has none (see [`version_tracker`]).
+//! Each poll reads all data at one timestamp. A version is complete once its job has been read, or
+//! once the follower knows that it has none (see [`version_tracker`]).
 
 mod collations;
 mod error;
@@ -50,7 +50,8 @@ pub trait SchemaStorage: Send + Sync {
     /// The version up to which the stored history is complete.
     fn complete_version(&self) -> SchemaVersion;
 
-    /// The highest job id that was passed to [`SchemaStorage::save_highest_job`]. 0: none.
+    /// The highest job ID that was passed to [`SchemaStorage::save_highest_job`], or 0 if there is
+    /// none.
     ///
     /// # Errors
     /// When it cannot be read.

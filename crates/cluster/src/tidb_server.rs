@@ -8,7 +8,7 @@ use serde::Deserialize;
 pub struct TidbServer {
     /// A UUID that the server generates at each start.
     pub ddl_id: String,
-    /// The name or the IP address at which others reach the server.
+    /// The server's advertised host name or IP address.
     pub ip: String,
     /// The port for SQL.
     pub listening_port: u16,
@@ -30,7 +30,7 @@ pub enum BinlogStatus {
     /// The server commits without binlogs, because a write has failed and `binlog.ignore-error` is
     /// true.
     Skipping,
-    /// The entry does not say. TiDB 8.4 and later have no binlogs.
+    /// The entry has no known status. TiDB 8.4 and later have no binlogs.
     #[default]
     #[serde(other)]
     Unknown,

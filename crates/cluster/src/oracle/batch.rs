@@ -1,4 +1,4 @@
-//! Fetches timestamps for many callers with one request.
+//! Batches the timestamp requests of concurrent callers into one request.
 
 use std::fmt;
 use std::future::Future;

@@ -1,4 +1,4 @@
-//! Fetches timestamps in an embedded cluster: it has no PD, so one of its pumps hands them out.
+//! Fetches timestamps in an embedded cluster, where one of the pumps allocates them in place of PD.
 
 use std::time::Duration;
 

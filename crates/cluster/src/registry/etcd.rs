@@ -1,9 +1,9 @@
-//! The registry in etcd.
+//! The etcd backend of the registry.
 //!
 //! `/tidb-binlog/v1/pumps/ID` and `…/drainers/ID` contain the entries of nodes as JSON. They have
-//! no etcd lease, so they stay until deleted. Name leases live separately, under
-//! `/tidb-binlog/v1/alive/`, because extra keys in the node lists would break the original (the Go
-//! version of TiDB Binlog). `/tidb-binlog/v1/hold` contains the [`Hold`](super::Hold), and
+//! no etcd lease, so they persist until deleted. Name leases are kept separately, under
+//! `/tidb-binlog/v1/alive/`, because extra keys in the node lists would break the Go
+//! implementation. `/tidb-binlog/v1/hold` contains the [`Hold`](super::Hold), and
 //! `/tidb-binlog/v1/actions` the action log.
 
 use std::fmt;

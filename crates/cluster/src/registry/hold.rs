@@ -1,4 +1,4 @@
-//! The hold: an operator's order to all pumps to keep their binlogs until a certain time.
+//! The hold, with which an operator suspends the GC of all pumps until a given time.
 //!
 //! The hold is a single registry entry, which every pump reads before each GC. It therefore also
 //! applies to pumps that are down or join later.
@@ -17,7 +17,7 @@ pub(super) const ENTRY: &str = "hold";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Hold {
-    /// When the hold ends, in the time of the cluster's oracle.
+    /// When the hold ends, as a timestamp from the cluster's oracle.
     pub end_ts: Ts,
     /// When the hold began. A pump needs this to keep the hold's length if the oracle's time jumps.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,13 +1,14 @@
-//! Follows the traces that physical imports leave in PD's etcd while they run.
+//! Watches the traces that running physical imports leave in PD's etcd.
 //!
 //! - Lightning, BR and `IMPORT INTO` from files register a task, which names no table:
 //!   <https://github.com/pingcap/tidb/blob/v8.5.3/br/pkg/utils/register.go>.
-//! - `IMPORT INTO`, also `FROM SELECT`, pauses PD's schedulers for the keys that it ingests. PD
-//!   stores that as a region label rule, whose first key gives the table: see `ImportEngine` in
+//! - `IMPORT INTO`, including `FROM SELECT`, pauses PD's schedulers for the keys that it ingests.
+//!   PD stores that as a region label rule, whose first key identifies the table: see
+//!   `ImportEngine` in
 //!   <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/lightning/backend/local/local.go#L1315>, and
 //!   <https://github.com/pingcap/tidb/blob/v8.5.3/br/pkg/pdutil/pd.go#L674>.
 //!
-//! A small import has its keys for less than a second, so polling alone would miss it.
+//! The etcd keys of a small import exist for less than a second, so polling alone would miss it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +50,8 @@ struct Keys {
 }
 
 impl Registry {
-    /// Starts to follow the imports into `cluster`. An embedded cluster has none.
+    /// Starts watching for imports into `cluster`. Returns `None` for an embedded cluster, which
+    /// has no imports.
     pub fn watch_imports(&self, cluster: ClusterId) -> Option<ImportWatch> {
         let Backend::Etcd(etcd) = &self.backend else { return None };
         let keys = |start, end| Keys { start, end, reported: 0, listed: 0, watched_since: None };
@@ -64,10 +66,11 @@ impl Registry {
 }
 
 impl ImportWatch {
-    /// Waits until an import begins or ends, but at most for `patience`. Returns those imports.
+    /// Waits until an import begins or ends, or until the timeout `patience` expires. Returns the
+    /// imports that began or ended.
     ///
     /// # Errors
-    /// When etcd cannot be reached. The next call reports what has happened meanwhile.
+    /// When etcd cannot be reached. The next call reports what happened in the meantime.
     pub async fn changed(&mut self, patience: Duration) -> Result<Vec<ImportTask>, Error> {
         (self.tasks.watched_since, self.rules.watched_since) = (None, None);
         tokio::select! {
@@ -84,7 +87,7 @@ impl ImportWatch {
         Ok(Vec::new())
     }
 
-    /// The imports that run now.
+    /// The imports that are currently running.
     ///
     /// # Errors
     /// When etcd cannot be reached.

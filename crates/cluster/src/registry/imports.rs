@@ -1,8 +1,9 @@
-//! Records the physical imports into the upstream cluster, whose rows are in no binlog.
+//! Records the physical imports into the upstream cluster, whose rows appear in no binlog.
 //!
-//! An import is a period and the tables that it can have touched. A pump notes it as soon as
-//! `import_watch` reports it, and adds the tables once its schema history has reached that time. An
-//! import without tables concerns every table, so a pump that dies in between hides nothing.
+//! An import consists of a period and the tables that it may have touched. A pump records it as
+//! soon as `import_watch` reports it, and adds the tables once its schema history has reached that
+//! time. An import without tables applies to every table, so a pump that dies between the two steps
+//! cannot hide an import.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +37,8 @@ const MAX_PENDING_MILLIS: u64 = 300_000;
 pub struct ImportTask(String);
 
 impl ImportTask {
-    /// A task that is registered in PD, such as `restore/UUID`. `None` if it is no import.
+    /// Parses the name of a task registered in PD, such as `restore/UUID`. Returns `None` if the
+    /// task is not an import.
     pub fn registered(name: &str) -> Option<Self> {
         let is_import = [LIGHTNING, IMPORT_INTO, RESTORE].iter().any(|kind| name.starts_with(kind));
         is_import.then(|| ImportTask(name.to_owned()))
@@ -46,12 +48,13 @@ impl ImportTask {
         ImportTask(format!("{INGESTION}{key_id}/{rule}"))
     }
 
-    /// The id of the table or partition into which the task ingests rows, if it says so.
+    /// The ID of the table or partition into which the task ingests rows, if its name includes one.
     pub fn ingested_id(&self) -> Option<i64> {
         self.0.strip_prefix(INGESTION)?.split_once('/')?.0.parse().ok()
     }
 
-    /// For an `IMPORT INTO` whose ingestions no pump may have seen: a task that flags all tables.
+    /// Converts an `IMPORT INTO` task into one that flags all tables, for when the pumps may have
+    /// missed its ingestions. Returns `None` for other tasks.
     pub fn unobserved(&self) -> Option<Self> {
         self.0.strip_prefix(IMPORT_INTO).map(|id| ImportTask(format!("{UNOBSERVED}{id}")))
     }
@@ -91,19 +94,20 @@ impl Import {
         self.is_open
     }
 
-    /// Whether a reader should wait for its tables, instead of suspecting all.
+    /// Whether a reader should wait for the import's table list, instead of flagging all tables as
+    /// suspect.
     pub fn is_pending(&self, now: Ts) -> bool {
         self.is_open
             && self.tables.is_empty()
             && now.minus_millis(MAX_PENDING_MILLIS) < self.first_seen.ts()
     }
 
-    /// Whether it has run in `range`.
+    /// Whether the import's period overlaps `range`.
     pub fn touches(&self, range: Range) -> bool {
         range.after < self.last_seen && self.first_seen <= range.through
     }
 
-    /// Returns the doubts for a reader of `range` that selects the tables of `filter`.
+    /// Returns the suspect-table flags for a reader of `range` that selects the tables of `filter`.
     pub fn doubts_in(&self, range: Range, filter: &TableFilter) -> Vec<Doubt> {
         if !self.touches(range) {
             return Vec::new();
@@ -221,7 +225,8 @@ impl Imports {
 }
 
 impl Registry {
-    /// Notes that the imports `seen` have run at some time from `first_seen` to `last_seen`.
+    /// Records that the imports in `seen` were running at some time between `first_seen` and
+    /// `last_seen`.
     ///
     /// # Errors
     /// When the registry cannot be reached.
@@ -237,8 +242,8 @@ impl Registry {
         self.update_entry(ENTRY, add).await.map(drop)
     }
 
-    /// Adds what a pump knows about the tables of an open import. Pumps that are behind know less,
-    /// so tables are only ever added. `is_final` closes the import.
+    /// Adds the tables that a pump has identified for an open import. A lagging pump knows fewer of
+    /// them, so tables are only ever added. `is_final` closes the import.
     ///
     /// # Errors
     /// When the registry cannot be reached.
@@ -254,7 +259,7 @@ impl Registry {
         self.update_entry(ENTRY, narrow).await.map(drop)
     }
 
-    /// The imports that pumps have noted.
+    /// The imports that pumps have recorded.
     ///
     /// # Errors
     /// When the registry cannot be reached, or the entry is unreadable.

@@ -14,12 +14,12 @@ pub(super) const LEASE_FOLDER: &str = "alive";
 pub struct LeaseHolder {
     /// The node's name.
     pub node_id: NodeId,
-    /// Where others reach the node, as `host:port`.
+    /// The node's advertised address, as `host:port`.
     pub host: String,
     /// The id of a resource that only one process can own at a time, such as the UUID of a pump's
     /// store.
     pub owner: String,
-    /// A number that rises with each start of the same owner.
+    /// A number that increases with each start of the same owner.
     pub incarnation: u64,
 }
 

@@ -1,9 +1,9 @@
 //! Name leases, which show which nodes are running.
 //!
-//! Registry entries do not expire, as in the original (the Go version of TiDB Binlog), so a killed
-//! node stays `online`. Each of our nodes therefore also holds a lease on its name: a leased key in
-//! etcd, or a locked file in a directory. The lease ends with the process, and prevents a second
-//! process from using the name.
+//! As in the Go implementation, registry entries do not expire, so a killed node stays `online`.
+//! Each of our nodes therefore also holds a lease on its name: a leased key in etcd, or a locked
+//! file in a directory. The lease ends with the process, and prevents a second process from using
+//! the name.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
@@ -58,8 +58,8 @@ impl Registry {
         Ok(NameLease { registry: self.clone(), kind, holder, ttl, handle })
     }
 
-    /// Returns all nodes that hold a name lease, sorted by name. The original's nodes hold no
-    /// lease.
+    /// Returns all nodes that hold a name lease, sorted by name. Nodes of the Go implementation
+    /// hold no lease.
     ///
     /// # Errors
     /// When the registry cannot be reached.

@@ -1,9 +1,9 @@
-//! Puts entries back that the registry has lost.
+//! Restores entries that the registry has lost.
 //!
-//! A node writes only its own entry. So if etcd loses its data, a node that is down vanishes:
-//! drainers would pass the binlogs of such a pump, and pumps would delete binlogs that such a
-//! drainer needs. Therefore the other nodes remember the entries. A node leaves the cluster only by
-//! going offline.
+//! A node normally writes only its own entry, so if etcd loses its data, a node that is down
+//! disappears. Drainers would then skip the binlogs of such a pump, and pumps would delete binlogs
+//! that such a drainer needs. The other nodes therefore keep copies of the entries and restore
+//! them, and a node can leave the cluster only by going offline.
 
 use super::{Backend, Hold, Listing, Registry, run_blocking};
 use crate::{Error, NodeKind, NodeState, NodeStatus};
@@ -41,7 +41,7 @@ impl Registry {
         Ok(listing)
     }
 
-    /// Like [`Self::hold`], but puts `known` back if the entry is missing.
+    /// Like [`Self::hold`], but restores `known` if the entry is missing.
     ///
     /// # Errors
     /// When the registry cannot be reached, or the entry is unreadable.

@@ -1,5 +1,5 @@
-//! Orders to skip a transaction or DDL, for drainers that do not run. A drainer takes its orders
-//! when it starts.
+//! Pending requests to skip a transaction or DDL, for drainers that are not running. A drainer
+//! picks up its requests at startup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ struct Orders {
 }
 
 impl Registry {
-    /// Stores an order for a drainer to skip the records at `commit_ts`.
+    /// Stores a request for a drainer to skip the records at `commit_ts`.
     ///
     /// # Errors
     /// When the registry cannot be reached.
@@ -27,7 +27,7 @@ impl Registry {
         self.change_skips(drainer, move |skips| _ = skips.insert(commit_ts)).await
     }
 
-    /// The orders that wait for a drainer.
+    /// The pending skip requests for a drainer.
     ///
     /// # Errors
     /// When the registry cannot be reached, or the entry is unreadable.
@@ -36,7 +36,7 @@ impl Registry {
         Ok(orders.drainers.get(drainer.as_str()).cloned().unwrap_or_default())
     }
 
-    /// Removes the orders that a drainer has copied into its own state.
+    /// Removes the skip requests that a drainer has copied into its own state.
     ///
     /// # Errors
     /// When the registry cannot be reached.

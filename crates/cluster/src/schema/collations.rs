@@ -1,8 +1,8 @@
-//! Finds out how a TiDB cluster compares texts.
+//! Determines whether a TiDB cluster honors collations.
 //!
-//! A cluster that was created before TiDB 6.0 ignores collations and compares texts by their bytes.
-//! In such a cluster `a` and `A` are different keys, and so are `a` and `a ` with a space at the
-//! end. The setting is a row of the table `mysql.tidb`.
+//! A cluster that was created before TiDB 6.0 ignores collations and compares strings bytewise. In
+//! such a cluster `a` and `A` are different keys, and so are `a` and `a ` with a trailing space.
+//! The setting is a row of the table `mysql.tidb`.
 
 use std::time::Duration;
 
@@ -24,8 +24,8 @@ const MAX_ROWS: u32 = 1024;
 /// How long the cluster may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Whether a cluster compares texts by their bytes. If the cluster does not answer, logs a warning
-/// and returns false.
+/// Whether a cluster compares strings bytewise. If the cluster does not respond, logs a warning and
+/// returns false.
 pub async fn compares_bytes(pd: PdClient) -> bool {
     let why = match timeout(ANSWER_TIMEOUT, read_setting(pd)).await {
         Ok(Ok(compares_bytes)) => return compares_bytes,

@@ -1,4 +1,4 @@
-//! Compares the stored history with the whole schema in TiKV, and stores what it lacks.
+//! Compares the stored history with the whole schema in TiKV, and stores whatever is missing.
 
 use binlog_catalog::internals::{Reload, ReloadCause};
 use binlog_catalog::packed::unpack;

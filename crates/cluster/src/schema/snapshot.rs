@@ -1,4 +1,4 @@
-//! Reads the whole schema of a TiDB cluster as it was at one moment.
+//! Reads the whole schema of a TiDB cluster at a snapshot timestamp.
 
 use binlog_catalog::meta;
 use binlog_proto::store::SchemaObject;
@@ -12,7 +12,7 @@ use crate::TikvClient;
 /// a DDL.
 const MAX_VERSIONS_WITHOUT_DIFF: i64 = 64;
 
-/// All databases and tables at one moment.
+/// All databases and tables at a snapshot timestamp.
 #[derive(Clone, Debug, Default)]
 pub struct SchemaSnapshot {
     /// The timestamp of the snapshot.

@@ -14,7 +14,7 @@ use crate::error::hex;
 
 const MAX_LOCKS_PER_REQUEST: u32 = 1024;
 
-/// What one region says about the secondary keys of an async commit.
+/// The status of an async commit's secondary keys in one region.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SecondaryLocks {
     /// Every key has a lock.
@@ -32,8 +32,9 @@ pub struct LockPage {
     pub locks: Vec<LockInfo>,
     /// The key at which to continue; `None` at the end of the range.
     pub next_key: Option<Vec<u8>>,
-    /// Whether TiKV is just writing such a lock, for an async commit or 1PC. It then lists none:
-    /// see `scan_lock` in <https://github.com/tikv/tikv/blob/v8.5.0/src/storage/mod.rs>.
+    /// Whether TiKV is in the middle of writing such a lock, for an async commit or 1PC. In that
+    /// case it returns no locks: see `scan_lock` in
+    /// <https://github.com/tikv/tikv/blob/v8.5.0/src/storage/mod.rs>.
     pub has_running_prewrite: bool,
 }
 

@@ -13,14 +13,13 @@ use super::{Grpc, TikvClient};
 use crate::Error;
 use crate::error::hex;
 
-/// How long a lock must have been expired before a pump rolls its transaction back, unless a
-/// setting says otherwise.
+/// The default for how long a lock must have been expired before a pump rolls its transaction back.
 ///
-/// An expired lock does not prove that its TiDB is dead: TiDB does not renew the locks of a small
-/// optimistic transaction. It retries the prewrite for 40 s, for example behind another session's
-/// lock, the timestamp for 15 s, and the commit for 41 s. The default `tidb_backoff_weight` doubles
-/// each of these limits, so a living TiDB waits for 192 s at most. See `PrewriteMaxBackoff`,
-/// `TsoMaxBackoff` and `CommitMaxBackoff` in
+/// An expired lock does not prove that its TiDB server is dead, because TiDB does not renew the
+/// locks of a small optimistic transaction. It retries the prewrite for 40 s (for example, behind
+/// another session's lock), the timestamp request for 15 s, and the commit for 41 s. The default
+/// `tidb_backoff_weight` doubles each of these limits, so a live TiDB server waits for at most 192
+/// s. See `PrewriteMaxBackoff`, `TsoMaxBackoff` and `CommitMaxBackoff` in
 /// <https://github.com/tikv/client-go/blob/3f7860f10959/txnkv/transaction/2pc.go>.
 pub const ROLLBACK_AFTER: Duration = Duration::from_secs(200);
 
@@ -55,7 +54,7 @@ pub struct CheckTxnStatus {
 pub enum TxnStatus {
     /// The transaction still holds a lock, so it has no outcome yet.
     Locked {
-        /// The lock's lifetime, counted from the start of the transaction, in milliseconds.
+        /// The lock's TTL in milliseconds, measured from the start of the transaction.
         ttl_ms: u64,
     },
     /// The transaction committed.
@@ -71,7 +70,7 @@ pub enum TxnStatus {
 }
 
 impl TikvClient {
-    /// Reads all versions of a key and its lock. Changes nothing.
+    /// Reads all MVCC versions of a key, and its lock. This has no side effects.
     ///
     /// # Errors
     /// When no store has answered in time.
