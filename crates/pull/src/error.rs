@@ -1,11 +1,11 @@
-//! Errors of reading from pumps.
+//! Errors that occur when reading from pumps.
 
 use binlog_proto::store::error_detail::Kind;
 use binlog_types::{ClusterId, CommitTs, Gap, JobId, NodeId, SchemaVersion, StartTs};
 use tonic::{Code, Status};
 
-/// An error of reading from pumps. The streams retry the errors for which [`Error::is_retryable`]
-/// holds. All others end the stream.
+/// An error that occurred when reading from pumps. The streams retry the errors for which
+/// [`Error::is_retryable`] holds. All others end the stream.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -24,7 +24,7 @@ pub enum Error {
          drainer with -source repair the tables: drainer -accept-gap={pump}:{after}-{safe_point}"
     )]
     Purged {
-        /// The pump that says so.
+        /// The pump that reported the error.
         pump: NodeId,
         /// The exclusive lower bound of the request.
         after: CommitTs,
@@ -39,7 +39,7 @@ pub enum Error {
         .gap.reason, after = .gap.range.after, through = .gap.range.through
     )]
     Gap {
-        /// The pump that says so.
+        /// The pump that reported the error.
         pump: NodeId,
         /// The gap.
         gap: Gap,
@@ -50,14 +50,14 @@ pub enum Error {
          pump's address"
     )]
     WrongCluster {
-        /// The pump that says so.
+        /// The pump that reported the error.
         pump: NodeId,
-        /// The cluster of the request. 0: not known.
+        /// The cluster of the request, or 0 if unknown.
         requested: ClusterId,
-        /// The cluster of the pump. 0: not known.
+        /// The cluster of the pump, or 0 if unknown.
         actual: ClusterId,
     },
-    /// The pump has another store than before, or an older state of the same store.
+    /// The pump has a different store than before, or an older state of the same store.
     #[error(
         "pump {pump}: {why}. Some binlogs may be missing: check the pump's data directory. If the \
          earlier store is lost, accept this one: drainer -accept-store={pump}:{uuid}"
@@ -70,18 +70,19 @@ pub enum Error {
         /// The uuid of the store that the pump has now.
         uuid: String,
     },
-    /// The store of a pump, or a gap that the operator has accepted, cannot be saved.
+    /// The identity of a pump's store, or a gap that the operator has accepted, cannot be
+    /// persisted.
     #[error("cannot save the state of pump {pump}: {why}")]
     StateNotSaved {
         /// The pump.
         pump: NodeId,
-        /// Why not.
+        /// The cause.
         why: String,
     },
     /// The range ends above the pump's watermark, up to which its binlogs are complete.
     #[error("pump {pump} is complete only up to {watermark} so far")]
     EndsAboveWatermark {
-        /// The pump that says so.
+        /// The pump that reported the error.
         pump: NodeId,
         /// The pump's watermark.
         watermark: CommitTs,
@@ -89,7 +90,7 @@ pub enum Error {
     /// The pump has not read the schema history far enough yet.
     #[error("pump {pump} knows the schema only up to version {known} so far")]
     SchemaNotYet {
-        /// The pump that says so.
+        /// The pump that reported the error.
         pump: NodeId,
         /// The last version that the pump has.
         known: SchemaVersion,
@@ -97,7 +98,7 @@ pub enum Error {
     /// The pump does not serve this call in its present state.
     #[error("pump {pump} is {state}")]
     NotOnline {
-        /// The pump that says so.
+        /// The pump that reported the error.
         pump: NodeId,
         /// The pump's state.
         state: String,
@@ -119,7 +120,7 @@ pub enum Error {
         pump: NodeId,
         /// Its `host:port`.
         host: String,
-        /// The pump's answer.
+        /// The gRPC status.
         status: Box<Status>,
     },
     /// The pump closed the stream before the end of the range.
@@ -194,7 +195,7 @@ pub enum Error {
     InvalidRecord {
         /// The commit_ts of the record.
         commit_ts: CommitTs,
-        /// Why not.
+        /// The cause.
         source: Box<binlog_catalog::Error>,
     },
     /// The payload of a record is not a binlog.
@@ -202,17 +203,17 @@ pub enum Error {
     InvalidPayload {
         /// The commit_ts of the record.
         commit_ts: CommitTs,
-        /// Why not.
+        /// The cause.
         source: prost::DecodeError,
     },
     /// The schema history that the pumps sent is unreadable.
     #[error("invalid schema history: {source}")]
     InvalidSchemaHistory {
-        /// Why.
+        /// The cause.
         source: Box<binlog_catalog::Error>,
     },
-    /// A record needs a later schema version than the history has, and the history does not grow
-    /// any more.
+    /// A record needs a later schema version than the history has, and the history is no longer
+    /// growing.
     #[error(
         "schema version {needed} is needed, but the schema history in the stores ends at version \
          {known}"
@@ -223,13 +224,14 @@ pub enum Error {
         /// The last version of the history.
         known: SchemaVersion,
     },
-    /// The schema history lacks the job of a DDL, and does not grow any more.
+    /// A DDL's job is missing from the schema history, which is no longer growing.
     #[error("the schema history in the stores lacks DDL job {job}")]
     DdlJobMissing {
         /// The job.
         job: JobId,
     },
-    /// The schema history lacks what a record needs, and does not grow any more.
+    /// Something that a record needs is missing from the schema history, which is no longer
+    /// growing.
     #[error(
         "cannot decode the record at commit_ts {commit_ts}: {source}. Read from a running pump, \
          too (-from-pump), or end the range before this record"
@@ -240,10 +242,10 @@ pub enum Error {
         /// [`Error::SchemaHistoryEnds`] or [`Error::DdlJobMissing`].
         source: Box<Error>,
     },
-    /// The schema history cannot be read from TiKV. It is read there if no pump serves it.
+    /// The schema history cannot be read from TiKV, which is the fallback if no pump serves it.
     #[error("cannot read the schema history from TiKV: {why}")]
     SchemaFromTikv {
-        /// Why not.
+        /// The cause.
         why: String,
     },
     /// A large transaction cannot be written to its temporary file, or cannot be read back.
@@ -252,7 +254,7 @@ pub enum Error {
          reparo another directory with -temp-dir"
     )]
     SpoolFailed {
-        /// Why not.
+        /// The cause.
         source: std::io::Error,
     },
     /// The task that reads from a pump panicked. This is a bug.
@@ -266,7 +268,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the pumps lack records that another pump might have.
+    /// Whether the pumps are missing records that another pump might have.
     pub fn is_lack_of_records(&self) -> bool {
         matches!(self, Error::NotCaptured { .. } | Error::Gap { .. } | Error::Purged { .. })
     }
@@ -321,8 +323,7 @@ impl Error {
         }
     }
 
-    /// Whether the pump does not know the called method. Then it is a pump of the original, the Go
-    /// version of TiDB Binlog.
+    /// Whether the pump does not implement the called method, as is the case for a Go pump.
     pub fn is_unimplemented(&self) -> bool {
         matches!(self, Error::Rpc { status, .. } if status.code() == Code::Unimplemented)
     }

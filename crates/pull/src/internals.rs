@@ -1,4 +1,4 @@
-//! The parts without I/O that `testing/simulation` runs. Nothing else may use them from here.
+//! The I/O-free components that `testing/simulation` drives. No other code may use this module.
 //!
 //! This module is internal: its items may change in any release.
 

@@ -1,5 +1,5 @@
-//! Reads the binlogs of one or several pumps as one ordered stream, of records or of decoded
-//! events.
+//! Reads the binlogs of one or several pumps as one stream of records or decoded events, in commit
+//! order.
 //!
 //! This crate is internal: its items may change in any release.
 //!
@@ -12,13 +12,16 @@
 //! `pump` receives the records of each pump, `merge` orders them, and `stream` connects the two.
 //! `decode` turns the records into events, with the table definitions from `schema_history`.
 //!
-//! The stream returns records only up to the position that every pump has reached. If the pumps
-//! capture from TiKV, one for each table is enough, and `mutations` joins their parts of a
-//! transaction. Each pump has a part of the memory budget, which its records use until their batch
-//! is dropped.
+//! In binlog mode, any pump may hold any transaction, so the stream returns records only up to the
+//! position that every pump has reached. In capture mode, one pump per table is enough, and
+//! `mutations` joins the parts of a transaction that come from different pumps.
+//!
+//! Each pump has its own share of the memory budget, which its records occupy until their batch is
+//! dropped. A single shared budget could deadlock, because a fast pump could fill it with records
+//! that are waiting for a slow one.
 //!
 //! The stream itself retries transient errors, such as a lost connection. An error from `next()` is
-//! final.
+//! final, except as described at `MergedStream::next`.
 
 mod decode;
 mod error;

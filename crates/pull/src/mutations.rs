@@ -1,7 +1,7 @@
-//! Cuts a captured transaction into the mutations of its tables, and makes a payload of such
-//! mutations. Decodes no rows, and copies no large payload.
+//! Splits a captured transaction into per-table mutations, and assembles a payload from such
+//! mutations. It decodes no rows, and copies no large payload.
 //!
-//! A capture writes the `PrewriteBody` of a transaction in one way only:
+//! A capture always encodes the `PrewriteBody` of a transaction in this layout:
 //!
 //! ```text
 //! 5: { 1: schema version, 2: { 1: table id, rows }, 2: { … } }, 7: 0, 8: 0

@@ -8,20 +8,21 @@ use binlog_types::{CommitTs, Gap, GapReason, NodeId, StoreUuid};
 
 use crate::Error;
 
-/// The store of a pump, as a client last saw it. If the pump later has another store, the client
-/// returns an error, because binlogs may be missing.
+/// The store of a pump, as a client last saw it. If the pump later has a different store, the
+/// client returns an error, because binlogs may be missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastSeenStore {
     /// The uuid that the store got when it was created.
     pub uuid: StoreUuid,
-    /// A number that rises each time the store is opened.
+    /// A number that increases each time the store is opened.
     pub incarnation: u64,
     /// The last watermark that the client has seen in this incarnation: the store was complete up
     /// to there.
     pub watermark: CommitTs,
 }
 
-/// What a reader remembers across restarts. Calls are rare: some for each connection and each gap.
+/// The state that a reader persists across restarts. Calls are infrequent: a few per connection and
+/// per gap.
 pub trait ReaderState: fmt::Debug + Send + Sync {
     /// The store that the pump had when it was last read.
     fn last_seen_store(&self, pump: &NodeId) -> Option<LastSeenStore>;
@@ -29,7 +30,7 @@ pub trait ReaderState: fmt::Debug + Send + Sync {
     /// Saves which store the pump has now. The stream calls this before it reads from the store.
     ///
     /// # Errors
-    /// A text that says why the store cannot be saved.
+    /// The reason why the store's identity cannot be saved.
     fn save_store(&self, pump: &NodeId, store: LastSeenStore) -> Result<(), String>;
 
     /// Whether the operator accepts this store as the pump's store from now on.
@@ -38,7 +39,7 @@ pub trait ReaderState: fmt::Debug + Send + Sync {
     /// Whether the operator accepts the pump's gap. If so, the call saves that decision.
     ///
     /// # Errors
-    /// A text that says why the decision cannot be saved.
+    /// The reason why the decision cannot be saved.
     fn accept_gap(&self, pump: &NodeId, gap: &Gap) -> Result<bool, String>;
 
     /// Whether the stream logs a warning when it passes an accepted gap.

@@ -26,7 +26,7 @@ pub struct Record {
 }
 
 impl Record {
-    /// What identifies the record, and orders it in the stream.
+    /// The record's identity, which also determines its order in the stream.
     pub fn id(&self) -> RecordId {
         RecordId { commit_ts: self.commit_ts, start_ts: self.start_ts }
     }
@@ -90,8 +90,8 @@ impl BudgetedRecord {
 pub struct RecordBatch {
     /// The records, without fake binlogs.
     pub records: Vec<Record>,
-    /// Every record at or below this commit_ts was returned. It never falls, and rises even if
-    /// nothing commits.
+    /// Every record at or below this commit_ts has been returned. It never decreases, and advances
+    /// even if nothing commits.
     pub complete_through: CommitTs,
     /// Whether this is the last batch.
     pub is_last: bool,

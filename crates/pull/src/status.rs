@@ -45,7 +45,8 @@ impl StreamStatus {
         members
     }
 
-    /// What the stream waits for, in words: the schema, or the pump that is furthest behind.
+    /// A human-readable description of what the stream is waiting for: the schema, or the pump that
+    /// is furthest behind.
     pub fn waits_for(&self) -> String {
         let other_wait = self.other_wait.lock().clone();
         if !other_wait.is_empty() {

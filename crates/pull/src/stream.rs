@@ -29,7 +29,7 @@ const MIN_PUMP_BUDGET: usize = 1 << 20;
 /// A batch has about this many bytes at most. A single transaction may be larger.
 const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// Says which binlogs a stream reads, and how.
+/// Configures which binlogs a stream reads, and how.
 #[derive(Clone, Debug)]
 pub struct StreamOptions {
     /// How to connect to the pumps.
@@ -45,18 +45,19 @@ pub struct StreamOptions {
     pub cluster: ClusterId,
     /// The start of the range, exclusive.
     pub after: CommitTs,
-    /// The end of the range, inclusive. None: the stream has no end.
+    /// The end of the range, inclusive. With `None`, the stream is unbounded.
     pub through: Option<CommitTs>,
-    /// What the reader looks for. Pumps then skip other records, as far as they can tell without
-    /// decoding them. None: everything.
+    /// The records that the reader needs. Pumps skip other records, as far as they can identify
+    /// them without decoding. `None` selects everything.
     pub selection: Option<Selection>,
-    /// The tables that the capturing pumps must have together. The stream waits only for pumps
-    /// with these tables; rows of others may or may not come. The default is all tables. `None`:
-    /// whatever any pump has.
+    /// The tables that the capturing pumps must cover between them. The stream waits only for pumps
+    /// with these tables, and may or may not return rows of other tables. The default is all
+    /// tables. `None` means whichever tables any pump has.
     pub needed_tables: Option<binlog_catalog::FilterLists>,
     /// After this commit_ts, an [`EventStream`](crate::EventStream) removes the unselected tables
-    /// from a large captured transaction before it numbers the rows. Otherwise the chunks, by which
-    /// sinks resume, depend on the pumps that have delivered it. Must be the same in every run.
+    /// from a large captured transaction before it numbers the rows. Otherwise the chunk
+    /// boundaries, at which sinks resume, would depend on which pumps delivered the transaction.
+    /// This must be the same in every run.
     pub trims_after: CommitTs,
     /// See [`binlog_catalog::Interpreter::pass_undecodable_rows`].
     pub passes_undecodable_rows: bool,
@@ -77,10 +78,10 @@ pub struct StreamOptions {
     pub skipped_commits: SkippedCommits,
     /// See [`binlog_catalog::Interpreter::set_begun_jobs`].
     pub begun_jobs: Vec<binlog_types::JobId>,
-    /// The directory where an [`EventStream`](crate::EventStream) spools transactions of more than
-    /// 4 MiB, in files without a name, up to 1 GiB a pump. It returns their rows in chunks
-    /// ([`Chunk`](binlog_catalog::Chunk)). None: it keeps them in memory and returns them whole, as
-    /// a [`MergedStream`] always does.
+    /// The directory in which an [`EventStream`](crate::EventStream) spills transactions of more
+    /// than 4 MiB to anonymous files, up to 1 GiB per pump. It returns their rows in chunks
+    /// ([`Chunk`](binlog_catalog::Chunk)). With `None`, it keeps them in memory and returns them
+    /// whole, as a [`MergedStream`] always does.
     pub spool_dir: Option<PathBuf>,
 }
 

@@ -5,8 +5,8 @@ use binlog_types::{CommitTs, SchemaVersion, TableId};
 
 use crate::pump::budget::Permit;
 
-/// Events in order, and the position up to which they are complete. The events keep memory of the
-/// stream's budget reserved until the batch is dropped, so drop it only when they are applied.
+/// Events in order, and the position up to which they are complete. Their memory stays reserved in
+/// the stream's budget until the batch is dropped, so drop it only after they are applied.
 #[derive(Debug, Default)]
 pub struct EventBatch {
     /// The events that the filter selected.
@@ -22,12 +22,12 @@ pub struct EventBatch {
     /// Tables that a later RECOVER or FLASHBACK brings back. A table is listed before the event
     /// that drops it. Empty if the stream has fetched no new schema since the last batch.
     pub recovered_later: Vec<TableId>,
-    /// The tables that these records put in doubt, and the values of sequences.
+    /// The tables that these records flag as suspect, and the values of sequences.
     pub remarks: Remarks,
     /// Whether this is the last batch.
     pub is_last: bool,
-    /// Whether the stream has returned events above `complete_through`. A destination that has
-    /// applied them is in a state that the source never had.
+    /// Whether the stream has returned events above `complete_through`. A downstream that has
+    /// applied them is in a state that never existed upstream.
     pub has_events_above: bool,
     /// An estimate of the memory that the events take.
     pub(crate) memory_bytes: usize,

@@ -1,8 +1,8 @@
 //! Decodes the merged binlogs of all pumps into events (transactions and DDLs). Fetches the schema
 //! as needed, and applies the filter.
 //!
-//! [`EventStream::next`] alternates between `records`, which decodes until it lacks a part of the
-//! schema, and `missing_schema`, which fetches that part.
+//! [`EventStream::next`] alternates between `records`, which decodes until a part of the schema is
+//! missing, and `missing_schema`, which fetches that part.
 
 mod missing_schema;
 mod missing_table;
@@ -86,7 +86,7 @@ impl EventStream {
         stream
     }
 
-    /// Like [`EventStream::open`], with a filter of your own.
+    /// Like [`EventStream::open`], with a custom filter.
     pub fn open_with(
         options: StreamOptions,
         members: Vec<Member>,
@@ -140,8 +140,8 @@ impl EventStream {
         }
     }
 
-    /// May leave out the transactions in whose bytes `has_text` finds nothing. Call this before the
-    /// first batch.
+    /// Allows the stream to skip transactions for whose raw bytes `has_text` returns false. Call
+    /// this before the first batch.
     pub fn skip_transactions_without(
         &mut self,
         has_text: impl Fn(&[u8]) -> bool + Send + Sync + 'static,

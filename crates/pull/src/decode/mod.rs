@@ -1,9 +1,9 @@
 //! Decodes records into events, and filters the events.
 //!
-//! `events` has the stream. It keeps its place in a `batch_in_progress`, and returns an
-//! `event_batch`. `event_filter` holds the caller's callbacks, and `filter_event` is the usual
-//! filter by tables. `skipped_commits` lists the records that an operator skips, and `skipping`
-//! finds the tables that a skip puts in doubt.
+//! `events` contains the stream, which tracks its progress in a `batch_in_progress`, and returns an
+//! `event_batch`. `event_filter` holds the caller's callbacks, and `filter_event` is the standard
+//! table filter. `skipped_commits` lists the records that an operator skips, and `skipping` finds
+//! the tables that a skip makes suspect.
 
 pub(crate) mod batch_in_progress;
 pub(crate) mod event_batch;

@@ -1,5 +1,5 @@
-//! Decodes the records that an operator skips, as far as needed to follow the schema and to name
-//! the tables in doubt.
+//! Decodes the records that an operator skips, as far as needed to track the schema and to identify
+//! the tables that become suspect.
 
 use std::time::Duration;
 

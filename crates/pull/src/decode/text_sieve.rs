@@ -1,4 +1,4 @@
-//! Skips the transactions that lack a text, without decoding their rows.
+//! Skips the transactions that do not contain a search string, without decoding their rows.
 
 use std::fmt;
 

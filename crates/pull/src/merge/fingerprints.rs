@@ -1,5 +1,6 @@
-//! Notices if two pumps have captured different contents for a DDL, or for one table of a
-//! transaction. Which tables a record has, and its notice, depend on the pump's selection.
+//! Detects when two pumps have captured different contents for a DDL, or for one table of a
+//! transaction. Whole records cannot be compared, because a record's tables and its notice depend
+//! on the pump's selection.
 
 use std::collections::VecDeque;
 

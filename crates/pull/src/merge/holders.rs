@@ -1,4 +1,4 @@
-//! Works out which capturing pumps have the wanted tables at the position of the merge.
+//! Determines which capturing pumps hold the wanted tables at the merge's position.
 
 use std::borrow::Cow;
 

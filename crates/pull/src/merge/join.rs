@@ -1,4 +1,4 @@
-//! Joins the parts that capturing pumps have of one record.
+//! Joins the parts of one record that come from different capturing pumps.
 
 use binlog_catalog::meta::Notice;
 use binlog_types::{NodeId, SchemaVersion};

@@ -1,4 +1,4 @@
-//! What the merge knows about one pump.
+//! The per-pump state of the merge.
 
 use std::collections::VecDeque;
 

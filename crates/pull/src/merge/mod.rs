@@ -1,17 +1,17 @@
-//! Merges the records of several pumps into one stream, ordered by (commit_ts, start_ts). No I/O,
-//! except that it reads from the files of large transactions.
+//! Merges the records of several pumps into one stream, ordered by (commit_ts, start_ts). It does
+//! no I/O, except for reading the temporary files of large transactions.
 //!
-//! Each member, a pump, reports the position up to which it has sent all its records. A pump that
-//! receives binlogs may have any transaction, so the merge waits for each such pump.
+//! Each *member* (a pump) reports the position up to which it has sent all its records. A pump in
+//! binlog mode may have any transaction, so the merge waits for every such pump.
 //!
-//! Pumps that capture from TiKV are replicas of the schema, and of the tables that they select. For
-//! each wanted table, the merge follows the furthest replica that has it.
+//! Pumps in capture mode are *replicas* of the schema, and of the tables that they select. For each
+//! wanted table, the merge follows the most advanced replica that has it.
 //!
-//! [`Merge`] keeps a `member_queue` for each pump. `holders` knows which replicas have which
-//! tables, and `replicas` how far they get together. `join` makes one record of their parts.
-//! `fingerprints` compares what several of them have sent.
+//! [`Merge`] keeps a `member_queue` for each pump. `holders` tracks which replicas have which
+//! tables, and `replicas` computes how far they allow the merge to advance. `join` combines their
+//! parts into one record, and `fingerprints` cross-checks the data that several of them have sent.
 //!
-//! **Invariant:** each record has a higher id than the one returned before it. Outside of accepted
+//! **Invariant:** each record has a higher ID than the one returned before it. Outside of accepted
 //! gaps, it has all rows of the wanted tables.
 
 mod fingerprints;
@@ -161,7 +161,8 @@ impl Merge {
     }
 
     /// Returns the next batch, of about `max_bytes`. A batch without records only advances the
-    /// position. None: the stream has ended, or cannot advance before the members send more.
+    /// position. Returns `None` if the stream has ended, or cannot advance until the members send
+    /// more.
     ///
     /// # Errors
     /// [`Error::PayloadConflict`] if two pumps have different payloads for one transaction.

@@ -21,8 +21,8 @@ enum Obstacle {
 }
 
 impl Merge {
-    /// Like [`Merge::add_member`], for a pump that captures. It counts as having no table until it
-    /// has announced its tables.
+    /// Like [`Merge::add_member`], for a pump in capture mode. It is treated as having no tables
+    /// until it has announced its selection.
     pub fn add_replica(&mut self, id: &NodeId) -> RecordId {
         let member = self.admit(id);
         member.is_replica = true;
@@ -42,14 +42,15 @@ impl Merge {
         self.members.iter().filter(|member| member.is_live_replica()).count()
     }
 
-    /// If no replica has the next records of some wanted tables, returns that gap, and the pump
-    /// under whose name to accept it.
+    /// If no replica has the next records of some wanted tables, returns that gap, and the pump to
+    /// which it is attributed.
     ///
-    /// A replica that is down or behind may still have them. So the stream waits for it.
+    /// A replica that is down or lagging may still have the records, so the stream waits for it.
     ///
     /// # Errors
-    /// [`Error::NotCaptured`] if no pump captures the tables later on either. This changes nothing,
-    /// so the merge can go on with a new member. Or the error of a failed pump that is needed.
+    /// [`Error::NotCaptured`] if no pump captures the tables at any later point either. This leaves
+    /// the merge unchanged, so it can continue with a new member. Also returns the error of a
+    /// failed pump that is needed.
     pub fn next_gap(&mut self) -> Result<Option<(NodeId, Gap)>, Error> {
         let after = self.position();
         let end = self.through.unwrap_or(CommitTs::MAX);

@@ -1,7 +1,8 @@
-//! Asks the pumps that hold a stream back to advance their watermarks now.
+//! Asks the pumps that are holding back a stream to advance their watermarks immediately.
 //!
-//! Unasked, an idle pump advances every few seconds, and the records of all other pumps wait for
-//! it. A request is only a hint: if it is lost or ignored, the pump's next tick does the same.
+//! On its own, an idle pump advances only every few seconds, which delays the records of all other
+//! pumps. A request is only a hint: if it is lost or ignored, the pump's next tick has the same
+//! effect.
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Puts the fragments of a record together. No I/O.
+//! Reassembles a record from its fragments. Does no I/O.
 
 use binlog_proto::store::Fragment;
 use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs, Ts};

@@ -1,8 +1,8 @@
 //! Limits the memory and the disk space for records in flight.
 //!
-//! Every pump has its own budget. With a common budget, a fast pump could fill all of it with
-//! records that wait for a slow pump. The slow pump could then send nothing, and both would wait
-//! for ever.
+//! Every pump has its own budget. With a shared budget, a fast pump could fill all of it with
+//! records that are waiting for a slow pump. The slow pump could then send nothing, and the stream
+//! would deadlock.
 
 use std::sync::Arc;
 

@@ -59,10 +59,10 @@ struct LastSeenPump {
 type CallResult<T> = Result<tonic::Response<T>, Status>;
 
 impl PumpClient {
-    /// Connects to the pump at `host:port`, of any cluster.
+    /// Connects to the pump at `host:port`, regardless of its cluster.
     ///
     /// # Errors
-    /// [`Error::BadAddress`], or [`Error::Rpc`] if nobody answers.
+    /// [`Error::BadAddress`], or [`Error::Rpc`] if the pump is unreachable.
     pub async fn connect(host: &str) -> Result<Self, Error> {
         let name = NodeId::new(host).map_err(|e| Error::BadAddress {
             pump: unnamed_pump(),
@@ -72,11 +72,11 @@ impl PumpClient {
         Self::connect_with(&name, host, ClusterId(0), &ConnectOptions::default()).await
     }
 
-    /// Connects to the pump `name` at `host:port`. Every call carries `cluster`. The id 0 accepts
-    /// any cluster; the client then adopts the id that the first [`PumpClient::hello`] returns.
+    /// Connects to the pump `name` at `host:port`. Every call carries `cluster`. The ID 0 accepts
+    /// any cluster; the client then adopts the ID that the first [`PumpClient::hello`] returns.
     ///
     /// # Errors
-    /// [`Error::BadAddress`], or [`Error::Rpc`] if nobody answers.
+    /// [`Error::BadAddress`], or [`Error::Rpc`] if the pump is unreachable.
     pub async fn connect_with(
         name: &NodeId,
         host: &str,
@@ -148,8 +148,8 @@ impl PumpClient {
         Ok(PumpClient { name: name.clone(), host: host.to_owned(), channel, last_seen })
     }
 
-    /// The cluster id that calls carry. 0: none was given, and there was no [`PumpClient::hello`]
-    /// yet.
+    /// The cluster ID that calls carry. It is 0 if none was given and [`PumpClient::hello`] has not
+    /// been called yet.
     pub fn cluster(&self) -> ClusterId {
         self.last_seen.lock().cluster
     }
@@ -281,7 +281,8 @@ impl PumpClient {
     /// Asks for the parts of `range` in which another pump may have the same records.
     ///
     /// # Errors
-    /// When the call fails. [`Error::is_unimplemented`] if the pump cannot tell.
+    /// When the call fails. [`Error::is_unimplemented`] holds if the pump does not support the
+    /// call.
     pub async fn possible_duplicates(&self, range: Range) -> Result<Vec<Range>, Error> {
         let request = DuplicatesRequest { cluster_id: self.cluster().0, range: Some(range.into()) };
         let mut client = self.store_client();
@@ -362,7 +363,8 @@ pub struct ScanStream {
 }
 
 impl ScanStream {
-    /// Returns the next batch of fragments. None: the pump has closed the stream. Cancel safe.
+    /// Returns the next batch of fragments, or `None` if the pump has closed the stream. Cancel
+    /// safe.
     ///
     /// # Errors
     /// The pump's errors, as for [`PumpClient::scan`].

@@ -7,6 +7,6 @@ use binlog_types::TlsConfig;
 pub struct ConnectOptions {
     /// Each connection reads the TLS files again, so that they can be renewed without a restart.
     pub tls: TlsConfig,
-    /// Let pumps of the Go version of TiDB Binlog compress their binlogs with gzip.
+    /// Lets Go pumps compress their binlogs with gzip.
     pub gzip: bool,
 }

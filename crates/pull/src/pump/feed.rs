@@ -20,8 +20,8 @@ pub struct FeedMember {
     pub id: NodeId,
     /// The records.
     pub feed: Feed,
-    /// If that pump is a replica: the ranges in which the feed lacks records. The feed passes them
-    /// without an error.
+    /// If that pump is in capture mode, the ranges in which the feed is missing records. The feed
+    /// passes over them without an error.
     pub replica_gaps: Option<Vec<Gap>>,
     /// The tables that a replica has.
     pub captured: CapturedTables,

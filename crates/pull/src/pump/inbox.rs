@@ -22,7 +22,7 @@ pub struct Inbox {
     stream_wakeup: Arc<Notify>,
 }
 
-/// What a member has sent since the stream last looked.
+/// What a member has sent since the stream last polled its inbox.
 #[derive(Debug)]
 pub struct Received {
     /// New records, in order.
@@ -102,7 +102,7 @@ impl Inbox {
         Ok(Received { records, gaps, announcements, through: state.received_through })
     }
 
-    /// Notes which tables a replica has. Call this for each connection, before its first record.
+    /// Records which tables a replica has. Call this for each connection, before its first record.
     pub fn set_captured(&self, captured: CapturedTables) {
         let mut state = self.state.lock();
         let after = state.received_through;
@@ -110,7 +110,7 @@ impl Inbox {
         self.stream_wakeup.notify_one();
     }
 
-    /// Notes that a replica lacks records. Call this before its position passes the start of the
+    /// Records a gap in a replica's records. Call this before its position passes the start of the
     /// gap.
     pub fn add_gap(&self, mut gap: Gap) {
         let mut state = self.state.lock();
@@ -121,7 +121,7 @@ impl Inbox {
         self.stream_wakeup.notify_one();
     }
 
-    /// Skips the records that the stream has already got from other replicas.
+    /// Skips the records that the stream has already received from other replicas.
     pub fn skip_to_stream(&self) {
         let position = self.state.lock().stream_position;
         self.advance(position);

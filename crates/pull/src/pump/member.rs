@@ -29,7 +29,8 @@ pub struct MemberStatus {
     pub complete_through: CommitTs,
     /// What the receiving task is doing, or its last error.
     pub activity: String,
-    /// The tables that wait for this pump, in words, if pumps capture only some tables.
+    /// A description of the tables that are waiting for this pump, if pumps capture only some
+    /// tables.
     pub waiting_tables: Option<String>,
     /// Whether the pump is connected.
     pub is_connected: bool,

@@ -1,12 +1,12 @@
 //! Receives the records of one pump, over the network or from another source, such as its store
 //! directory.
 //!
-//! Each `member` of a stream has a `pull_task`. The task connects with `client`, and retries after
-//! a failure. `receiver` reads the `feed` of messages, joins their fragments with `assembler`, and
-//! puts the records into the `inbox`, where the stream takes them. `budget` limits the bytes in
-//! flight, and `spool` moves large payloads to files. `original_pump` reads from pumps of the Go
-//! version. `schema_calls` adds the requests for the schema history to the client. `advance` asks a
-//! pump that holds the stream back to advance its watermark.
+//! Each `member` of a stream has a `pull_task`, which connects with `client` and retries after a
+//! failure. `receiver` reads the `feed` of messages, joins their fragments with `assembler`, and
+//! puts the records into the `inbox`, from which the stream takes them. `budget` limits the bytes
+//! in flight, and `spool` spills large payloads to files. `original_pump` reads from Go pumps.
+//! `schema_calls` adds the schema history requests to the client. `advance` asks a pump that is
+//! holding back the stream to advance its watermark.
 
 pub(crate) mod advance;
 pub(crate) mod assembler;

@@ -1,10 +1,10 @@
-//! Reads from a pump of the original, the Go version of TiDB Binlog. Its call
-//! `binlog.Pump/PullBinlogs` sends each transaction in one message.
+//! Reads from a pump of the Go implementation (an *original* pump), whose `binlog.Pump/PullBinlogs`
+//! call sends each transaction in one message.
 //!
-//! An original pump does not report up to which position it has sent everything, so the last
-//! received commit_ts counts as the position. While nothing commits, the pump sends a fake binlog
-//! (one without a transaction) every few seconds, which advances the position. The pump does not
-//! report purged binlogs either.
+//! A Go pump does not report up to which position it has sent everything, so the last received
+//! commit_ts serves as the position. While nothing commits, the pump sends a fake binlog (one
+//! without a transaction) every few seconds, which advances the position. The pump does not report
+//! purged binlogs either.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The task that pulls from one running pump, and connects again when the connection breaks.
+//! The task that pulls from one running pump, and reconnects when the connection breaks.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Keeps the payloads of large transactions in temporary files without a name.
+//! Spills the payloads of large transactions to anonymous temporary files.
 
 use std::io::{Error, Read as _, Result, Write as _};
 use std::path::PathBuf;

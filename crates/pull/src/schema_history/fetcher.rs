@@ -1,4 +1,4 @@
-//! Fetches the schema history from all pumps, and unites their answers.
+//! Fetches the schema history from all pumps, and merges their responses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,8 +23,7 @@ const OTHER_PUMPS_TIMEOUT: Duration = Duration::from_millis(300);
 /// because the oldest replica may be the only one with the start of the history.
 const OTHER_REPLICAS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Another source of the schema history, for clusters whose pumps are all from the original, the Go
-/// version of TiDB Binlog.
+/// A fallback source of the schema history, for clusters that have only Go pumps.
 pub trait SchemaSource: std::fmt::Debug + Send + Sync {
     /// As [`SchemaFetcher::versions`].
     fn versions(
@@ -111,7 +110,7 @@ impl SchemaFetcher {
         self
     }
 
-    /// Adds the histories of stopped replicas to the answers of the pumps.
+    /// Adds the histories of stopped replicas to the pumps' responses.
     #[must_use]
     pub fn with_stored_histories(self, stored_histories: Arc<[HistoryPart]>) -> Self {
         SchemaFetcher { stored_histories, ..self }
@@ -134,8 +133,8 @@ impl SchemaFetcher {
     /// `needed_version`.
     ///
     /// # Errors
-    /// [`Error::SchemaNotYet`] if no pump gets there in time, [`Error::SchemaConflict`], and
-    /// [`Error::NoPumpHasSchema`] if all pumps are original ones and there is no other source.
+    /// [`Error::SchemaNotYet`] if no pump reaches that version in time, [`Error::SchemaConflict`],
+    /// and [`Error::NoPumpHasSchema`] if there are only Go pumps and no fallback source.
     pub async fn versions(
         &mut self,
         after: SchemaVersion,
@@ -151,7 +150,8 @@ impl SchemaFetcher {
         }
     }
 
-    /// Fetches the schema objects of one DDL job. None: no pump knows the job within `max_wait`.
+    /// Fetches the schema objects of one DDL job. Returns `None` if no pump knows the job within
+    /// `max_wait`.
     ///
     /// # Errors
     /// As [`SchemaFetcher::versions`], and a pump's error if none could answer.

@@ -1,5 +1,4 @@
-//! Reads the schema history from TiKV, for clusters whose pumps are all from the original, the Go
-//! version of TiDB Binlog.
+//! Reads the schema history from TiKV, for clusters that have only Go pumps.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Unites the schema histories of several pumps.
+//! Merges the schema histories of several pumps.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub fn keep_oldest_snapshot(answers: &mut [HistoryPart]) {
     }
 }
 
-/// Unites the schema histories of several pumps, in order of version, kind and id. Each comes with
+/// Merges the schema histories of several pumps, in order of version, kind and ID. Each comes with
 /// the version up to which it is complete.
 ///
 /// # Errors

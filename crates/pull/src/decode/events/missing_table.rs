@@ -1,5 +1,5 @@
-//! Waits for the definition of a table whose rows have come first. The schema history gets a table
-//! when the job of its CREATE ends.
+//! Waits for the definition of a table whose rows arrived before it. A table is added to the schema
+//! history only when its CREATE job ends.
 
 use std::time::Duration;
 
