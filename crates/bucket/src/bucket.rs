@@ -42,16 +42,16 @@ pub struct Object {
     pub name: String,
     /// The size of the content.
     pub size: u64,
-    /// When the object was written, in milliseconds since 1970, by the clock of the store.
+    /// When the object was written, in Unix milliseconds, according to the object store's clock.
     pub modified_millis: u64,
 }
 
-/// A part of a listing.
+/// One page of a listing.
 #[derive(Debug)]
 pub struct Page {
     /// Its objects, in order of their names.
     pub objects: Vec<Object>,
-    /// The name after which the next page begins. `None`: the listing ends here.
+    /// The name after which the next page begins, or `None` if this is the last page.
     pub last: Option<String>,
 }
 
@@ -203,15 +203,15 @@ impl Bucket {
         request::run(async move { object.delete().await })
     }
 
-    /// Makes this program the only writer of the prefix. Taking the lock also checks the write
+    /// Makes this process the only writer of the prefix. Taking the lock also verifies write
     /// permission.
     ///
-    /// `owner` must name something that only one running program can have, such as a locked
-    /// directory on a host. After a crash, the same owner gets the lock at once, and another one
-    /// after 30 seconds.
+    /// `owner` must identify a resource that only one running process can hold, such as a locked
+    /// directory on a host. After a crash, the same owner gets the lock immediately, and a
+    /// different owner after 30 seconds.
     ///
     /// # Errors
-    /// [`Error::Locked`] if another owner runs, or when a request fails.
+    /// [`Error::Locked`] if another owner is running, or when a request fails.
     pub fn lock(&self, owner: &str) -> Result<WriterLock, Error> {
         WriterLock::take(self.object(LOCK_NAME), self.url.without_options(), owner)
     }

@@ -48,14 +48,14 @@ impl BucketUrl {
         BucketUrl { path, ..self.clone() }
     }
 
-    /// Splits off the last part of the path. `None`: the URL names a whole bucket.
+    /// Splits off the last component of the path. Returns `None` if the URL names a whole bucket.
     pub fn split_name(&self) -> Option<(BucketUrl, String)> {
         let (parent, name) = self.path.rsplit_once('/').unwrap_or(("", &self.path));
         (!name.is_empty())
             .then(|| (BucketUrl { path: parent.to_owned(), ..self.clone() }, name.to_owned()))
     }
 
-    /// Whether this program encrypts the objects, so that other programs cannot read them.
+    /// Whether the objects are encrypted client-side, so that other programs cannot read them.
     pub fn has_key_file(&self) -> bool {
         self.option("key-file").is_some()
     }

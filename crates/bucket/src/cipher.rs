@@ -1,14 +1,14 @@
-//! Encrypts objects with the key in a key file.
+//! Client-side encryption of objects, with the key from a key file.
 //!
 //! ```text
 //! object = magic (8 bytes) │ salt (32 bytes) │ piece │ piece │ …
 //! piece  = up to 64 KiB, encrypted with AES-256-GCM │ tag (16 bytes)
 //! ```
 //!
-//! Each object has a key of its own, which HKDF-SHA256 derives from the file's key and the random
-//! salt. The nonce of a piece is its number, and whether it is the last one (the STREAM
-//! construction). So a reader can begin anywhere, and notices pieces that are changed, moved or cut
-//! off. Only the last piece may be short. An empty object has one empty piece.
+//! Each object has its own key, which HKDF-SHA256 derives from the file's key and the random salt.
+//! The nonce of a piece consists of its number and a flag that marks the last piece (the STREAM
+//! construction). A reader can therefore seek to any piece, and detects modified, reordered or
+//! truncated pieces. Only the last piece may be short. An empty object has one empty piece.
 
 use std::fmt;
 

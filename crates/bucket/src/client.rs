@@ -1,4 +1,4 @@
-//! Makes the S3 client for a URL.
+//! Builds the S3 client for a URL.
 
 use std::sync::Arc;
 use std::time::Duration;

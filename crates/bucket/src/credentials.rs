@@ -1,5 +1,5 @@
-//! Reads a profile from `~/.aws/credentials`. `object_store` knows the other usual places, but not
-//! this one.
+//! Reads a profile from `~/.aws/credentials`. `object_store` supports the other standard credential
+//! sources, but not this one.
 
 use std::collections::HashMap;
 use std::env;

@@ -1,5 +1,5 @@
-//! Reads and checks the variables `AWS_…`. `object_store` would take any value, and panic at the
-//! first request.
+//! Reads and validates the `AWS_…` environment variables. `object_store` would accept any value,
+//! and panic at the first request.
 
 use std::ffi::OsString;
 

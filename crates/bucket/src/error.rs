@@ -1,4 +1,4 @@
-//! Why a call failed.
+//! The error type of this crate.
 
 use std::io;
 
@@ -20,7 +20,7 @@ pub enum Error {
         /// The object.
         url: String,
     },
-    /// There already is an object with this name and other content.
+    /// An object with this name already exists with different content.
     #[error("{url} already exists with other content, and is not replaced")]
     Exists {
         /// The object.
@@ -35,10 +35,10 @@ pub enum Error {
         action: &'static str,
         /// The object or prefix.
         url: String,
-        /// The answer of the store.
+        /// The object store's response.
         reason: String,
     },
-    /// The store does not accept the request. A retry does not help.
+    /// The object store rejected the request. A retry does not help.
     #[error(
         "cannot {action} {url}: {reason}. Check the bucket's name, and the options endpoint and \
          region"
@@ -48,10 +48,10 @@ pub enum Error {
         action: &'static str,
         /// The object or prefix.
         url: String,
-        /// The answer of the store.
+        /// The object store's response.
         reason: String,
     },
-    /// The store does not answer, or has a problem of its own.
+    /// The object store is unreachable, or has an internal error.
     #[error("cannot {action} {url} now: {reason}")]
     Unavailable {
         /// What failed, such as `write`.
@@ -66,10 +66,10 @@ pub enum Error {
     Locked {
         /// The prefix.
         url: String,
-        /// How that program names itself.
+        /// The owner name that the other program has recorded in the lock.
         owner: String,
     },
-    /// The object is damaged, or does not fit the key file.
+    /// The object is corrupt, or does not match the key file.
     #[error("cannot read {url}: {problem}")]
     Unreadable {
         /// The object.

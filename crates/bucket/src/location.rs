@@ -56,7 +56,7 @@ impl Location {
         self.bucket().map_or_else(|| self.path.clone(), |bucket| bucket.url().to_string().into())
     }
 
-    /// The objects of this directory. `None`: it is on this machine.
+    /// The objects in this directory, or `None` if it is local.
     pub fn bucket(&self) -> Option<Bucket> {
         self.in_bucket.as_ref().map(|(prefix, name)| prefix.folder(name))
     }
@@ -176,7 +176,7 @@ pub enum NewFile {
 }
 
 impl NewFile {
-    /// Makes the content durable. An object appears only now.
+    /// Makes the content durable. In a bucket, the object becomes visible only at this point.
     ///
     /// # Errors
     /// When the file cannot be written.

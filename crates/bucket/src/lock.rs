@@ -1,8 +1,8 @@
-//! Keeps a second writer away from a prefix.
+//! A lease that ensures that a prefix has a single writer.
 //!
-//! The holder rewrites the object `.lock` every few seconds, each time on condition that nobody
-//! else has changed it. Another program may take the lock after it has seen no change for
-//! [`TAKEOVER_AFTER`]. No clocks are compared.
+//! The holder renews the object `.lock` every few seconds with a conditional write, which fails if
+//! anyone else has changed it. Another process may take over the lock once it has observed no
+//! change for [`TAKEOVER_AFTER`]. The clocks of different machines are never compared.
 //!
 //! **Invariant:** [`WriterLock::check`] fails before another owner can take the lock.
 
@@ -75,10 +75,10 @@ impl WriterLock {
         Ok(WriterLock { holder, renewals })
     }
 
-    /// Checks that this program still is the only writer. Call it before each upload.
+    /// Checks that this process is still the only writer. Call it before each upload.
     ///
     /// # Errors
-    /// [`Error::Locked`] if another program has taken the lock. Otherwise the reason why the lock
+    /// [`Error::Locked`] if another process has taken the lock. Otherwise the reason why the lock
     /// was not renewed in time.
     pub fn check(&self) -> Result<(), Error> {
         let State { renewed_at, failure } = self.holder.state.lock().clone();

@@ -1,4 +1,4 @@
-//! The single requests for one object.
+//! The individual requests on one object.
 
 use std::ops::Range;
 use std::sync::Arc;

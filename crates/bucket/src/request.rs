@@ -1,4 +1,4 @@
-//! Runs requests on a runtime of their own, so that any thread can wait for them.
+//! Runs requests on a dedicated runtime, so that any thread can wait for them.
 
 use std::io;
 use std::sync::{LazyLock, mpsc};

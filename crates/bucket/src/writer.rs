@@ -19,8 +19,8 @@ use crate::{Error, ObjectReader};
 const PART_BYTES: usize = 8 << 20;
 const MAX_PARTS_IN_FLIGHT: usize = 2;
 
-/// Writes a new object. Nobody sees the object before [`ObjectWriter::finish`]. After an error,
-/// begin again with a new writer.
+/// Writes a new object, which is invisible until [`ObjectWriter::finish`]. After an error, start
+/// over with a new writer.
 pub struct ObjectWriter {
     object: ObjectHandle,
     key: Option<Arc<FileKey>>,
@@ -71,8 +71,8 @@ impl ObjectWriter {
     /// Makes the object visible and durable.
     ///
     /// # Errors
-    /// [`Error::Exists`] if an object of this name has other content. After any other error, the
-    /// object may exist or not.
+    /// [`Error::Exists`] if an object with this name has different content. After any other error,
+    /// the object may or may not exist.
     pub fn finish(mut self) -> Result<(), Error> {
         if let Some(failure) = self.failure.take() {
             return Err(failure);
