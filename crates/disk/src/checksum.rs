@@ -1,8 +1,9 @@
 //! Adds a checksum line to a small text file, and verifies it. Without a checksum, a flipped bit
 //! would turn a number into another valid number.
 //!
-//! The checksum covers all other lines. A file without a checksum is accepted: the Go version and
-//! our earlier versions write none, and an operator deletes the line to edit the file.
+//! The checksum covers all other lines. A file without a checksum is accepted, because the Go
+//! implementation and our earlier versions write none, and because an operator deletes the line to
+//! edit the file.
 
 const JSON_START: &str = "  \"checksum\": \"crc32c ";
 const TOML_START: &str = "# checksum: crc32c ";

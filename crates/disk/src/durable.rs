@@ -1,7 +1,7 @@
 //! Changes files and directories so that the change survives a power failure.
 //!
-//! `fsync` of a file does not cover its directory entry:
-//! <https://man7.org/linux/man-pages/man2/fsync.2.html>. So each function here also syncs the
+//! `fsync` of a file does not cover its directory entry
+//! (<https://man7.org/linux/man-pages/man2/fsync.2.html>), so each function here also fsyncs the
 //! directory.
 
 use std::fs::{self, File, OpenOptions};

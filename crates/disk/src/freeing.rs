@@ -1,9 +1,10 @@
-//! Frees the space of a large file in steps, so that the syncs of other files need not wait.
+//! Rate-limited file deletion: truncates a large file in steps, so that freeing its blocks does not
+//! stall the fsyncs of other files.
 //!
-//! A file system frees a file's blocks when the file has lost its last name and its last
-//! descriptor. If it discards them right then, as ext4 without a journal does, each sync waits for
-//! all of that. In the pause between two truncations, syncs are fast. A file system with a journal
-//! may still discard several steps together.
+//! A file system frees a file's blocks once its last link and its last descriptor are gone. If it
+//! discards them synchronously, as ext4 without a journal does, every fsync waits for the whole
+//! discard. With stepwise truncation, fsyncs complete quickly in the pauses between steps. A
+//! journaling file system may still batch the discards of several steps.
 
 use std::fs::{self, File};
 use std::io;
@@ -13,7 +14,8 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-/// A virtual disk with `discard` needs about 3 ms for a step.
+/// The size of one truncation step, which takes about 3 ms on a virtual disk mounted with
+/// `discard`.
 pub const FREEING_STEP_BYTES: u64 = 4 << 20;
 /// No pause follows a step that is shorter.
 const HARMLESS_STEP: Duration = Duration::from_millis(1);
@@ -24,7 +26,8 @@ fn pause_after(step: Duration) -> Duration {
     PAUSE_FACTOR * step.saturating_sub(HARMLESS_STEP)
 }
 
-/// Keeps the blocks of a file that somebody is going to delete. Dropping it frees them at once.
+/// An open descriptor of a file that is about to be deleted, which keeps its blocks allocated.
+/// Dropping it frees them all at once.
 #[derive(Debug)]
 pub struct HeldFile {
     path: PathBuf,
@@ -32,8 +35,8 @@ pub struct HeldFile {
 }
 
 impl HeldFile {
-    /// `None` if the file is no larger than a step, or cannot be opened. Its deletion then frees
-    /// it as usual.
+    /// Opens the file. Returns `None` if it is no larger than one step, or cannot be opened, in
+    /// which case deleting it frees its blocks as usual.
     pub fn open(path: &Path) -> Option<Self> {
         fs::symlink_metadata(path).ok().filter(|found| found.len() > FREEING_STEP_BYTES)?;
         let file = File::options().write(true).open(path).ok()?;
@@ -45,14 +48,15 @@ impl HeldFile {
         &self.path
     }
 
-    /// Looks at the name, and not at the count of links: NFS only renames a file that is open.
+    /// Whether the file has been deleted. This checks the path rather than the link count, because
+    /// NFS merely renames a file that is deleted while open.
     pub fn is_deleted(&self) -> bool {
         matches!(self.path.try_exists(), Ok(false))
     }
 
-    /// Frees the blocks in steps, with pauses. Leaves the file whole if it still has a name, for
-    /// example a hard link in a backup, or if it is open elsewhere on this machine. Only the owner
-    /// of a file can find that out.
+    /// Frees the blocks in steps, with pauses. The file is left intact if it still has a link, such
+    /// as a hard link in a backup, or if it is open elsewhere on this machine. Only the owner of a
+    /// file can determine the latter.
     pub fn free(self) {
         // After an error, closing the file frees the rest.
         let _ = self.free_with(|file, len| {
@@ -111,7 +115,7 @@ impl From<TempDir> for ScratchDir {
 }
 
 impl ScratchDir {
-    /// Where it is.
+    /// The directory's path.
     pub fn path(&self) -> &Path {
         self.0.path()
     }

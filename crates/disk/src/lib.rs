@@ -2,12 +2,12 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! - [`Spool`] and [`private_temp_dir`] keep rows that do not fit into memory. No other user can
+//! - [`Spool`] and [`private_temp_dir`] hold rows that are spilled from memory. No other user can
 //!   read them.
 //! - [`replace_file`], [`rename`] and [`create_dir`] make changes that survive a power failure.
-//! - [`HeldFile`] and [`ScratchDir`] free large files in steps, so that no sync waits for them.
-//! - [`FileLock`] keeps a second process away. [`DirLock`] and [`ReadLock`] use it for a data
-//!   directory.
+//! - [`HeldFile`] and [`ScratchDir`] delete large files in steps, so that they do not stall fsyncs.
+//! - [`FileLock`] provides mutual exclusion between processes. [`DirLock`] and [`ReadLock`] use it
+//!   for a data directory.
 //! - [`checksum`] protects a text file that operators may edit.
 
 pub mod checksum;

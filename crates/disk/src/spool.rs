@@ -50,8 +50,8 @@ impl Spool {
         Spool { directory: directory.to_owned(), bytes: Span::default() }
     }
 
-    /// Like [`Spool::new`], but creates the file now. So a wrong directory is found before the work
-    /// begins.
+    /// Like [`Spool::new`], but creates the file immediately, so that an unusable directory is
+    /// detected before any work begins.
     pub fn create(directory: &Path) -> io::Result<Self> {
         let mut spool = Spool::new(directory);
         spool.append(&[])?;
