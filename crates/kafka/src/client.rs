@@ -1,4 +1,4 @@
-//! Turns the settings into a client of librdkafka, and passes its log on.
+//! Creates a librdkafka client from the configuration, and forwards its log messages.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 impl ClientSettings {
     /// Creates a producer, a consumer or an admin client. It connects later, in the background.
     ///
-    /// The user's properties override `defaults`, and must not differ from `fixed`. List every name
-    /// of a fixed property: librdkafka has two for some.
+    /// The user's properties override `defaults`, and must not differ from `fixed`. List every
+    /// alias of a fixed property, because librdkafka has two names for some.
     ///
     /// # Errors
     /// When a property is unknown, has an invalid value, or differs from a fixed one.
@@ -89,7 +89,7 @@ fn setting_error(error: KafkaError) -> Error {
     })
 }
 
-/// Writes librdkafka's log to ours, and remembers why the last connection failed.
+/// Forwards librdkafka's log messages to our log, and remembers why the last connection failed.
 #[derive(Debug, Default)]
 pub struct Context {
     last_failure: Mutex<Option<String>>,
@@ -97,8 +97,8 @@ pub struct Context {
 }
 
 impl Context {
-    /// Why the last connection failed. A request that times out does not say that. librdkafka
-    /// reports failures only while its client is polled.
+    /// Why the last connection failed, which the error of a timed-out request does not reveal.
+    /// librdkafka reports failures only while its client is polled.
     pub fn last_failure(&self) -> Option<String> {
         self.last_failure.lock().clone()
     }

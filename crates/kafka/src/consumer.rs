@@ -41,7 +41,7 @@ pub enum ReadError {
     /// The brokers do not have the topic.
     #[error("the topic does not exist; check its name, or start the drainer first")]
     MissingTopic,
-    /// The topic does not have the offset that is next.
+    /// The next offset is outside the topic's range.
     #[error("the topic no longer has the next message")]
     OutOfRange,
     /// The brokers refuse the request, or have sent damaged messages.
@@ -52,13 +52,13 @@ pub enum ReadError {
 /// A message of the topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReceivedMessage {
-    /// Its place in the partition.
+    /// Its offset in the partition.
     pub offset: i64,
     /// Its value.
     pub bytes: Vec<u8>,
 }
 
-/// Reads a topic. It saves no offsets in Kafka. All methods block.
+/// Reads a topic, without committing offsets to Kafka. All methods block.
 pub struct Consumer {
     client: BaseConsumer<Context>,
     topic: String,

@@ -1,4 +1,4 @@
-//! What can go wrong with Kafka.
+//! The errors of the Kafka client.
 
 use binlog_types::CommitTs;
 
@@ -9,13 +9,13 @@ pub enum Error {
     /// librdkafka does not know a property, or cannot use its value.
     #[error("invalid Kafka setting: {0}")]
     Setting(String),
-    /// The build lacks librdkafka.
+    /// The program was built without librdkafka.
     #[error("this program was built without Kafka; build it with `./dev build`")]
     NotBuilt,
-    /// The brokers do not answer at the start, refuse the client, or do not have the topic.
+    /// At startup, the brokers are unreachable, reject the client, or do not have the topic.
     #[error("cannot reach the topic {topic} at {addrs}: {reason}")]
     Unreachable {
-        /// The brokers of the settings.
+        /// The configured broker addresses.
         addrs: String,
         /// The topic's name.
         topic: String,

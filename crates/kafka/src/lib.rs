@@ -1,12 +1,13 @@
-//! Connects to Kafka through librdkafka.
+//! The Kafka client, built on librdkafka.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! - [`ClientSettings`] say how to reach the brokers: addresses, TLS, and any other property of
-//!   librdkafka.
-//! - [`Producer`] writes messages in order, and tells which are acknowledged.
+//! - [`ClientSettings`] configure the connection to the brokers: addresses, TLS, and any other
+//!   librdkafka property.
+//! - [`Producer`] writes messages to partition 0 in order and without gaps, and reports which of
+//!   them are acknowledged.
 //! - `Consumer` reads a topic.
-//! - `Context` writes librdkafka's log to ours.
+//! - `Context` forwards librdkafka's log messages to our log.
 //!
 //! Without the feature `client`, librdkafka is not built, and a producer refuses to connect.
 

@@ -1,4 +1,4 @@
-//! The producer's client of librdkafka.
+//! The librdkafka client that backs the producer.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};

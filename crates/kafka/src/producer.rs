@@ -1,9 +1,9 @@
-//! Writes messages to partition 0 of a topic, in order and without a hole.
+//! Writes messages to partition 0 of a topic, in order and without gaps.
 //!
-//! librdkafka gives each message a sequence number, and the broker refuses a message that does not
-//! follow the previous one. But the broker accepts any number from a producer that it does not
-//! know, or has forgotten. So at the start and after a pause, the producer sends one message, and
-//! waits for its acknowledgement before it sends more.
+//! librdkafka gives each message a sequence number, and the broker rejects a message that does not
+//! follow the previous one. However, the broker accepts any sequence number from a producer that it
+//! does not know or has forgotten. At startup and after an idle period, the producer therefore
+//! sends a single message, and waits for its acknowledgment before it sends more.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -24,8 +24,8 @@ const MAX_WAIT: Duration = Duration::from_secs(300);
 /// See [`Producer::has_room`].
 const MAX_UNACKNOWLEDGED_BYTES: usize = 32 << 20;
 
-/// Sends messages, and tells how many of them Kafka has acknowledged. After a failed message, it
-/// sends no other.
+/// Sends messages, and reports how many of them Kafka has acknowledged. After a message fails, it
+/// sends no more.
 #[derive(Debug)]
 pub struct Producer {
     link: Link,
@@ -113,12 +113,13 @@ impl Producer {
         self.acknowledged + self.messages.len() as u64
     }
 
-    /// How many messages Kafka has acknowledged, from the first one and without a hole.
+    /// The length of the contiguous prefix of messages that Kafka has acknowledged.
     pub fn acknowledged(&self) -> u64 {
         self.acknowledged
     }
 
-    /// Whether the caller should send more. The queue itself has no limit.
+    /// Whether the caller may send more. The queue itself is unbounded, so the caller must use this
+    /// for backpressure.
     pub fn has_room(&self) -> bool {
         self.bytes < MAX_UNACKNOWLEDGED_BYTES
     }

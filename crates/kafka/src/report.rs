@@ -1,4 +1,4 @@
-//! What the client tells the producer.
+//! The reports that the librdkafka client sends to the producer.
 
 /// What became of a message.
 #[derive(Debug)]

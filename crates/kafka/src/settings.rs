@@ -7,9 +7,9 @@ use crate::Properties;
 /// How to reach the brokers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientSettings {
-    /// Some of the brokers, as `HOST:PORT,…`.
+    /// The bootstrap brokers, as `HOST:PORT,…`.
     pub addrs: String,
-    /// The name by which the brokers know this client.
+    /// The client ID that is reported to the brokers.
     pub client_id: String,
     /// TLS is on if this names a CA certificate.
     pub tls: TlsConfig,
@@ -26,6 +26,6 @@ pub struct ProducerSettings {
     pub topic: String,
     /// The size of the largest message, before compression.
     pub max_message_bytes: usize,
-    /// The most messages in one request.
+    /// The maximum number of messages in one request.
     pub batch_messages: usize,
 }
