@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 /// The space of a file system, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FreeSpace {
-    /// What the node can still use.
+    /// The space that is still available to the node.
     pub available: u64,
     /// The size of the file system.
     pub capacity: u64,
@@ -25,7 +25,7 @@ impl FreeSpace {
     }
 }
 
-/// A place that a node writes to.
+/// A path that a node writes to.
 #[derive(Clone, Debug)]
 pub struct Disk {
     /// The directory or the file.

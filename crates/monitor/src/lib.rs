@@ -1,14 +1,15 @@
-//! What a pump or a drainer reports about itself: its web page, and the metrics for alerts.
+//! The status page of a pump or a drainer, and its metrics for alerting.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! A node makes a [`Report`] from what it has in memory. [`Report::page`] and [`Report::metrics`]
-//! show it. A [`Sample`] reads in the background whatever can block: the store, the disk, the
-//! registry.
+//! A node builds a [`Report`] from in-memory state only, which [`Report::page`] and
+//! [`Report::metrics`] render. Anything that can block, such as the store, the disk or the
+//! registry, is polled in the background by a [`Sample`].
 //!
-//! [`page`] has the frame and the style sheet of all web pages. The console uses them, too.
+//! [`page`] contains the layout and the style sheet of all web pages, including the console's.
 //!
-//! **Invariant:** the page answers while the store, the registry or the destination does not.
+//! **Invariant:** the page stays responsive even when the store, the registry or the downstream is
+//! not.
 
 mod disk;
 mod first_copy;

@@ -6,18 +6,19 @@ use serde::Serialize;
 /// What a drainer reports about its MySQL port.
 #[derive(Clone, Debug, Serialize)]
 pub struct MysqlPortReport {
-    /// The connected clients, and then the latest that have left after a refusal or a dump.
+    /// The connected clients, followed by the most recent ones that disconnected after an error or
+    /// a binlog dump.
     pub clients: Vec<ClientReport>,
-    /// The logins that have failed since the drainer started.
+    /// The number of failed logins since the drainer started.
     pub failed_logins: u64,
-    /// The commands that have got an error since the drainer started.
+    /// The number of commands that returned an error since the drainer started.
     pub refusals: u64,
 }
 
 /// One connection to the port.
 #[derive(Clone, Debug, Serialize)]
 pub struct ClientReport {
-    /// Its number, as KILL takes it.
+    /// Its connection ID, as used by KILL.
     pub id: u32,
     /// The client's `host:port`.
     pub address: String,
@@ -25,17 +26,18 @@ pub struct ClientReport {
     pub state: ClientState,
     /// How long it has been in this state.
     pub state_seconds: u64,
-    /// The id under which it has asked for the binlog.
+    /// The server ID with which it requested the binlog.
     pub server_id: Option<u32>,
     /// `FILE:POSITION` up to which the drainer has read the binlog for it.
     pub position: Option<String>,
-    /// The age of the event at that position; 0 at the end. `None` unless it is following.
+    /// The age of the event at that position, or 0 if the client has caught up. `None` unless it is
+    /// reading the binlog.
     pub lag_seconds: Option<u64>,
-    /// The moment at which it holds TiKV's GC.
+    /// The snapshot timestamp at which it is holding back TiKV's GC.
     pub hold: Option<CommitTs>,
-    /// Whether it has the global read lock, which keeps new events from all clients.
+    /// Whether it holds the global read lock, which withholds new events from all clients.
     pub has_read_lock: bool,
-    /// The last error that it has got.
+    /// The last error that it received.
     pub last_refusal: Option<ClientRefusal>,
 }
 
@@ -43,11 +45,11 @@ pub struct ClientReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClientState {
-    /// The drainer waits for its next command.
+    /// The drainer is waiting for its next command.
     Idle,
-    /// The drainer answers a statement.
+    /// The drainer is executing a statement for it.
     Querying,
-    /// It reads the binlog.
+    /// It is reading the binlog.
     Following,
     /// Its connection has ended.
     Left,
@@ -64,13 +66,13 @@ impl ClientState {
     }
 }
 
-/// An error that a client has got.
+/// An error that was returned to a client.
 #[derive(Clone, Debug, Serialize)]
 pub struct ClientRefusal {
     /// When, in milliseconds since 1970.
     pub unix_millis: u64,
-    /// MySQL's number of the error.
+    /// The MySQL error code.
     pub code: u16,
-    /// Its text, without values.
+    /// The error message, with row values removed.
     pub message: String,
 }

@@ -1,4 +1,5 @@
-//! Keeps the values of rows out of `/status` and the drainer's page, which may be open to all.
+//! Redacts row values from `/status` and the drainer's page, which may be accessible without
+//! authentication.
 
 use binlog_types::{Doubt, DoubtCause};
 
@@ -7,8 +8,9 @@ const SERVER_ERROR: &str = "error returned from database: ";
 /// What precedes a quoted name, such as the account in a GRANT.
 const BEFORE_NAME: [&str; 2] = ["column ", " TO "];
 
-/// Cuts a message off where a value may begin: at a server's text, a statement, or a quote. Its end
-/// cannot be told, because servers do not escape values, and do not quote all of them.
+/// Truncates a message where a row value may begin: at a server's error text, a statement, or a
+/// quote. The end of a value cannot be determined, because servers do not escape values, and do not
+/// quote all of them.
 pub fn without_values(text: &str) -> String {
     let server_text = text.split_once(SERVER_ERROR).map(|(_, answer)| {
         text.len() - answer.trim_start_matches(|c: char| c.is_ascii_digit()).len()
@@ -23,7 +25,7 @@ pub fn without_values(text: &str) -> String {
     }
 }
 
-/// Like [`without_values`], for the reason of a doubt.
+/// Like [`without_values`], for the reason why a table is suspect.
 pub fn doubt_without_values(mut doubt: Doubt) -> Doubt {
     // The error of a CREATE VIEW has only names.
     if doubt.cause != DoubtCause::View {

@@ -1,4 +1,4 @@
-//! The state of a node at one moment. It has no rows and no secrets.
+//! A snapshot of a node's state. It contains no rows and no secrets.
 
 use std::time::Duration;
 
@@ -21,17 +21,17 @@ pub struct Report {
     pub id: NodeId,
     /// Its state.
     pub state: NodeState,
-    /// The time of its machine.
+    /// The current time on its machine.
     pub now: Ts,
-    /// The watermark of a pump, or the checkpoint of a drainer. 0: none yet.
+    /// The watermark of a pump, or the checkpoint of a drainer. 0 if there is none yet.
     pub position: CommitTs,
     /// What has to happen before the position moves.
     pub waits_for: String,
-    /// What an operator must repair, in sentences.
+    /// Descriptions of the problems that an operator must fix.
     pub problems: Vec<String>,
-    /// The places that it writes to.
+    /// The paths that it writes to.
     pub disks: Vec<Disk>,
-    /// What only a pump or only a drainer has.
+    /// The part that is specific to a pump or a drainer.
     pub role: Role,
 }
 
@@ -61,19 +61,19 @@ pub enum Role {
 /// What only a pump reports.
 #[derive(Clone, Debug)]
 pub struct PumpReport {
-    /// Whether it accepts prewrites, as `/ready` says.
+    /// Whether it accepts prewrites, as reported by `/ready`.
     pub is_ready: bool,
     /// Whether it captures from TiKV.
     pub captures: bool,
-    /// The tables that it captures. None: all.
+    /// The tables that it captures, or `None` for all tables.
     pub tables: Option<String>,
-    /// How long store and archive together keep binlogs. None: for ever.
+    /// The combined retention of the store and the archive, or `None` if it is unlimited.
     pub retention: Option<Duration>,
     /// The end of an operator's hold.
     pub hold_end: Option<Ts>,
-    /// How far the archive is behind the watermark. None: there is no archive.
+    /// How far the archive lags behind the watermark, or `None` if there is no archive.
     pub archive_lag: Option<Duration>,
-    /// The figures of the store. `None` until they have been read once.
+    /// The store's statistics. `None` until they have been read once.
     pub store: Option<StoreReport>,
     /// The other nodes in the registry.
     pub peers: Vec<Peer>,
@@ -82,7 +82,7 @@ pub struct PumpReport {
 /// What a pump has in its store and its archive.
 #[derive(Clone, Debug)]
 pub struct StoreReport {
-    /// The history has the records after this position. 0: not known.
+    /// The history has the records after this position. 0 if unknown.
     pub begins_after: CommitTs,
     /// The number of unresolved prewrites.
     pub unresolved: usize,
@@ -90,8 +90,8 @@ pub struct StoreReport {
     pub oldest_unresolved: Option<Duration>,
     /// The gaps of the history, without the gaps before its start.
     pub gaps: GapList,
-    /// The end of the newest gap. Binlogs that GC has deleted before a drainer read them count,
-    /// too. 0: there is none.
+    /// The end of the newest gap, or 0 if there is none. Binlogs that GC deleted before a drainer
+    /// read them also count as a gap.
     pub newest_gap_end: CommitTs,
 }
 
@@ -113,9 +113,9 @@ pub struct Peer {
 /// What only a drainer reports.
 #[derive(Clone, Debug)]
 pub struct DrainerReport {
-    /// Where it writes, without credentials.
+    /// The downstream, without credentials.
     pub destination: String,
-    /// `None` unless it is making its first copy.
+    /// `None` unless it is running its initial load.
     pub first_copy: Option<FirstCopyProgress>,
     /// The pumps that it reads.
     pub sources: Vec<Source>,
@@ -123,11 +123,11 @@ pub struct DrainerReport {
     pub gaps: GapList,
     /// How many transactions and DDLs operators have told it to skip.
     pub skips: usize,
-    /// The tables of its destination that may differ from the source.
+    /// The suspect tables: downstream tables that may be inconsistent with the upstream.
     pub doubts: Vec<binlog_types::Doubt>,
-    /// The tables that it has copied or compared, or is going to.
+    /// The tables with a past or pending copy or consistency check.
     pub tables: Vec<crate::TableReport>,
-    /// How often it compares all tables.
+    /// The interval between consistency checks of all tables.
     pub compare_every: Option<Duration>,
     /// `None` unless it has a MySQL port.
     pub mysql_port: Option<MysqlPortReport>,

@@ -1,4 +1,4 @@
-//! The latest value of something that is slow to read, or that can hang.
+//! Caches the latest value of something that is slow to read, or whose read can hang.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -28,7 +28,7 @@ impl<T: Clone> Sample<T> {
         self.value.lock().clone()
     }
 
-    /// Why the value is out of date, as a text for operators.
+    /// Why the value is stale, as a message for operators.
     pub fn problem(&self) -> Option<String> {
         self.problem.lock().clone()
     }

@@ -1,4 +1,4 @@
-//! What a drainer has found out about a table of its replica.
+//! The results of a drainer's copies and consistency checks for one downstream table.
 
 use binlog_types::{CommitTs, local_time};
 use serde::{Deserialize, Serialize};
@@ -7,45 +7,46 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TableReport {
-    /// `DATABASE.TABLE`, as the source names it.
+    /// `DATABASE.TABLE`, as named upstream.
     pub table: String,
-    /// Whether the table is a view. A comparison checks only that a view works in the destination.
+    /// Whether the table is a view. For a view, a consistency check verifies only that it works
+    /// downstream.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_view: bool,
-    /// The last position at which it was found equal.
+    /// The last position at which it was found to be consistent.
     pub equal_as_of: Option<CommitTs>,
-    /// The position of the last comparison, if that has found a difference.
+    /// The position of the last consistency check, if that found a difference.
     pub differs_as_of: Option<CommitTs>,
     /// The position of its last copy.
     pub copied_as_of: Option<CommitTs>,
-    /// The position of the last comparison that has made it equal by repairing rows.
+    /// The position of the last consistency check that made it consistent by repairing rows.
     pub repaired_as_of: Option<CommitTs>,
-    /// How many rows that comparison has written.
+    /// The number of rows that this repair wrote.
     pub repaired_rows: u64,
-    /// What the last comparison or copy has noticed, but does not count as a difference.
+    /// Observations from the last check or copy that do not count as differences.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
-    /// The first differences. Only `GET /tables` has them.
+    /// The first few differences. Only `GET /tables` includes them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<String>,
-    /// Why the last copy or comparison has failed.
+    /// Why the last copy or consistency check failed.
     pub problem: Option<String>,
-    /// Why the drainer leaves it unequal, and the command that helps.
+    /// Why the drainer leaves the table inconsistent, and the command that fixes it.
     pub advice: Option<String>,
-    /// Whether an operator's copy waits for a confirmation.
+    /// Whether a copy that an operator requested is waiting for confirmation.
     pub is_suspended: bool,
     /// What the drainer is doing with it.
     pub activity: Option<String>,
-    /// Whether a copy is ordered or running.
+    /// Whether a copy is requested or running.
     pub awaits_copy: bool,
-    /// The earliest position of the comparison that is ordered or running.
+    /// The earliest position for the consistency check that is requested or running.
     pub awaits_comparison: Option<CommitTs>,
 }
 
 impl TableReport {
     /// The prefix of `problem` after a failed copy.
     pub const NOT_COPIED: &str = "not copied";
-    /// The prefix of `problem` after a failed comparison.
+    /// The prefix of `problem` after a failed consistency check.
     pub const NOT_COMPARED: &str = "not compared";
 
     /// The newest result, such as `equal as of 2026-01-31T08:30:00Z`.

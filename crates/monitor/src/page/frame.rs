@@ -15,9 +15,9 @@ const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self' 'unsafe-inlin
 /// An entry of the navigation.
 #[derive(Clone, Debug)]
 pub struct Link {
-    /// What the user reads.
+    /// The link text.
     pub label: &'static str,
-    /// Where it leads.
+    /// The link target.
     pub href: String,
 }
 
@@ -35,7 +35,8 @@ pub struct Page {
 }
 
 impl Page {
-    /// The response headers of every page. They keep its data out of caches and other sites.
+    /// The response headers of every page, which prevent caching and keep its data from other
+    /// sites.
     pub const HEADERS: [(HeaderName, &str); 5] = [
         (header::CONTENT_TYPE, "text/html; charset=utf-8"),
         (header::CONTENT_SECURITY_POLICY, CONTENT_POLICY),

@@ -1,12 +1,12 @@
-//! The frame and the style sheet of all web pages: the console, and the own pages of pump and
-//! drainer.
+//! The layout and the style sheet of all web pages: the console, and the status pages of the pump
+//! and the drainer.
 //!
-//! Pages are [`maud`] templates, which escape every value. A page loads nothing from the network.
+//! Pages are [`maud`] templates, which escape every value. A page loads no external resources.
 //!
 //! - [`Page`]: the frame around the content of a page.
 //! - [`assets`]: the routes for the files that the frame links to.
-//! - [`badge`], [`facts`], [`meter`]: parts that several pages use.
-//! - [`refreshing`]: a part that refreshes itself.
+//! - [`badge`], [`facts`], [`meter`]: components that several pages use.
+//! - [`refreshing`]: a section that refreshes itself.
 
 mod frame;
 mod parts;

@@ -1,17 +1,18 @@
-//! Parts that several pages use.
+//! UI components that several pages use.
 
 use maud::{Markup, html};
 
-/// How good a state is. It chooses the colour; the text beside it must say the same.
+/// The severity of a state, which selects its color. The accompanying text must convey the same
+/// information.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tone {
     /// Neither good nor bad.
     Plain,
-    /// As it should be.
+    /// Healthy.
     Good,
-    /// Somebody should look at it soon.
+    /// Needs attention soon.
     Warning,
-    /// Somebody must act now.
+    /// Needs immediate action.
     Bad,
 }
 
@@ -27,7 +28,7 @@ impl Tone {
     }
 }
 
-/// Renders a coloured label of a word or two.
+/// Renders a colored label of a word or two.
 pub fn badge(tone: Tone, text: &str) -> Markup {
     html! { span class={ "badge " (tone.class()) } { (text) } }
 }
