@@ -1,4 +1,5 @@
-//! Fills a table outside of the stream, with the same columns and values as a sink would write.
+//! Bulk-loads a table outside the replication stream, writing the same columns and values as a sink
+//! would.
 
 use binlog_catalog::{Row, Table, TableRef};
 use binlog_database::{DbKind, Session};
@@ -13,8 +14,7 @@ use crate::sqlite;
 
 pub use crate::ddl::sqlite_rename;
 
-/// The positions of the columns whose values a destination gets from the source. It computes the
-/// others.
+/// The positions of the columns whose values are replicated. The downstream computes the others.
 pub fn replicated_columns(table: &Table, kind: DbKind) -> Vec<usize> {
     let columns = table.columns.iter().enumerate();
     let replicated = columns.filter(|(_, column)| {
@@ -23,12 +23,12 @@ pub fn replicated_columns(table: &Table, kind: DbKind) -> Vec<usize> {
     replicated.map(|(offset, _)| offset).collect()
 }
 
-/// Inserts the `columns` of `rows` in the open transaction. Returns a warning if the destination
-/// could not store a value unchanged.
+/// Inserts the `columns` of `rows` in the open transaction. Returns a warning if the downstream had
+/// to coerce a value.
 ///
 /// # Errors
-/// If the destination refuses the rows, or one row exceeds its `max_allowed_packet`. Nothing is
-/// tried again.
+/// If the downstream rejects the rows, or a single row exceeds its `max_allowed_packet`. There are
+/// no retries.
 pub async fn insert_rows(
     session: &mut Session,
     table: &TableRef,
@@ -84,11 +84,11 @@ async fn write(
     Ok(session.write_rows(&layout.table.schema, &layout.table.table.name, sql).await?)
 }
 
-/// Runs a statement in the open transaction. `statement` gets the SQL for the row's values of
-/// `columns`, and must use each once and in this order. A server may coerce a value.
+/// Runs a statement in the open transaction. `statement` receives the SQL for the row's values of
+/// `columns`, and must use each exactly once, in order. A server may coerce a value.
 ///
 /// # Errors
-/// If the destination refuses the statement. Nothing is tried again.
+/// If the downstream rejects the statement. There are no retries.
 pub async fn write_row(
     session: &mut Session,
     table: &TableRef,

@@ -66,7 +66,7 @@ pub enum Error {
         /// The cause.
         source: sqlx::Error,
     },
-    /// The source changed a row of a keyless table, and the destination does not have that row.
+    /// The upstream changed a row of a keyless table, and the downstream does not have that row.
     #[error(
         "{location}: cannot {action} a row of a table without a key: found {found} copies of it, \
          expected {expected}. The destination differs from the source. Compare the table, and copy \
@@ -80,9 +80,9 @@ pub enum Error {
         location: ErrorLocation,
         /// `update` or `delete`.
         action: &'static str,
-        /// Number of equal rows that the source changed.
+        /// Number of equal rows that the upstream changed.
         expected: u64,
-        /// Number of such rows found in the destination.
+        /// Number of such rows found downstream.
         found: u64,
         /// The start of the statement.
         statement: String,
@@ -99,7 +99,7 @@ pub enum Error {
         /// The cause.
         source: sqlx::Error,
     },
-    /// The destination does not support a DDL.
+    /// The downstream does not support a DDL.
     #[error("{location}: {destination} does not support {feature}. {advice}; statement: {query}")]
     Unsupported {
         /// Table and event.
@@ -108,7 +108,7 @@ pub enum Error {
         feature: &'static str,
         /// Name of the database system.
         destination: &'static str,
-        /// What to do.
+        /// The suggested remedy.
         advice: &'static str,
         /// The DDL's text.
         query: String,
@@ -124,7 +124,8 @@ pub enum Error {
         /// Column and value.
         source: Box<binlog_catalog::Error>,
     },
-    /// An ALTER TABLE must rebuild a table of a SQLite file, which has parts that the source lacks.
+    /// An ALTER TABLE requires rebuilding a SQLite table, which would lose its downstream-only
+    /// columns or constraints.
     #[error(
         "{location}: this DDL rebuilds the table in SQLite, which would lose your {parts}. The \
          table is unchanged. Remove them from it, or make the change by hand and skip the DDL"
@@ -156,7 +157,7 @@ pub enum Error {
         /// `max_allowed_packet`.
         limit: usize,
     },
-    /// A transaction that must stay whole is larger than the server accepts.
+    /// A transaction that must be applied atomically exceeds a size limit of the server.
     #[error(
         "{source}. The transaction is too large for the destination, which has rolled it back. \
          Raise {setting} there, or start without -c 1 to apply it in parts"
@@ -167,12 +168,12 @@ pub enum Error {
         /// Names the table and the transaction.
         source: Box<Error>,
     },
-    /// A large transaction must be applied again, but its first rows have left the memory.
+    /// A large transaction must be retried, but its first rows are no longer in memory.
     #[error("the large transaction at commit_ts {commit_ts} was interrupted: {why}")]
     Interrupted {
         /// The transaction.
         commit_ts: CommitTs,
-        /// The error that has ended it.
+        /// The error that aborted it.
         why: String,
     },
     /// The sink has stopped because of an earlier error.
@@ -188,7 +189,7 @@ pub enum Error {
         /// Number of columns in the table.
         columns: usize,
     },
-    /// The list of the tables in doubt cannot be read or saved.
+    /// The list of suspect tables cannot be read or saved.
     #[error(
         "cannot use the list of the tables in doubt in {place}: {why}. Without the list, every \
          table counts as equal to the source"
@@ -205,14 +206,14 @@ pub enum Error {
          table; its text is {text}"
     )]
     InvalidCheckpoint {
-        /// ID of the source cluster.
+        /// ID of the upstream cluster.
         cluster: u64,
         /// What is wrong.
         reason: String,
         /// The text in the row.
         text: String,
     },
-    /// Somebody else has changed the checkpoint row.
+    /// Another process has modified the checkpoint row.
     #[error(
         "{table}: somebody else changed the checkpoint of cluster {cluster}: it is {stored:?}, but \
          this drainer wrote {last_saved:?}. If two drainers replicate this cluster, give each its \
@@ -220,7 +221,7 @@ pub enum Error {
          yourself, start the drainer again"
     )]
     CheckpointChanged {
-        /// ID of the source cluster.
+        /// ID of the upstream cluster.
         cluster: u64,
         /// Name of the checkpoint table.
         table: String,
@@ -232,7 +233,7 @@ pub enum Error {
     /// The binlog files cannot be written.
     #[error(transparent)]
     Files(#[from] binlog_formats::files::Error),
-    /// MySQL's binlog cannot be written.
+    /// The MySQL binlog cannot be written.
     #[error("cannot write MySQL's binlog: {0}")]
     MySqlBinlog(std::io::Error),
     /// An earlier write to the binlog files has failed or panicked.
@@ -240,7 +241,7 @@ pub enum Error {
         "the writer of the binlog files has failed; start again to continue from the checkpoint"
     )]
     FileWriterFailed,
-    /// Kafka cannot be reached, or refuses a message.
+    /// Kafka is unreachable, or rejects a message.
     #[error(transparent)]
     Kafka(#[from] binlog_kafka::Error),
     /// A savepoint file cannot be read or written.
@@ -256,7 +257,7 @@ pub enum Error {
     ChangedSavepoint {
         /// The file.
         path: PathBuf,
-        /// What to do.
+        /// The mismatch, with the suggested remedy.
         mismatch: binlog_disk::checksum::Mismatch,
     },
     /// The contents of a savepoint file are not a checkpoint.
@@ -272,15 +273,15 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the cause may go away by itself: the server was down, busy or restarting. The sink
-    /// has already retried for minutes before it returns such an error.
+    /// Whether the error may be transient: the server was down, busy or restarting. The sink has
+    /// already retried for minutes before it returns such an error.
     pub fn is_retryable(&self) -> bool {
         let may_pass = |source| classify(source) != ErrorClass::Permanent;
         self.statement_error().is_some_and(may_pass) && self.refused_at().is_none()
     }
 
-    /// The change that the destination refuses for good, because of its table's definition or rows.
-    /// `None` for all other errors, such as errors of the whole server.
+    /// The location of a change that the downstream permanently rejects because of the table's
+    /// definition or rows. `None` for all other errors, such as server-wide ones.
     pub fn refused_at(&self) -> Option<&ErrorLocation> {
         match self {
             Error::Statement { statement, .. } if statement == BEGIN || statement == COMMIT => None,
@@ -294,12 +295,13 @@ impl Error {
         }
     }
 
-    /// Whether a table's definition exceeds a limit of the server. A copy does not help then.
+    /// Whether a table's definition exceeds a server limit, in which case a table copy cannot help.
     pub fn exceeds_table_limit(&self) -> bool {
         self.statement_error().is_some_and(refusal::exceeds_limit)
     }
 
-    /// Whether MySQL's binlog cannot express a change, so that a restart would fail at it again.
+    /// Whether the MySQL binlog cannot represent a change, so that a restart would fail on it
+    /// again.
     pub fn is_refused_by_binlog(&self) -> bool {
         match self {
             Error::MySqlBinlog(error) => error.kind() == std::io::ErrorKind::InvalidInput,
@@ -313,9 +315,9 @@ impl Error {
             && matches!(self, Error::Statement { statement, .. } if statement == COMMIT)
     }
 
-    /// Whether the destination may have lost acknowledged rows, because the server restarted or was
-    /// replaced. Then open a new sink: it continues from the checkpoint in the destination, and so
-    /// writes the lost rows again.
+    /// Whether the downstream may have lost acknowledged writes, because the server restarted or
+    /// was replaced. If so, open a new sink, which resumes from the checkpoint stored downstream
+    /// and thereby rewrites the lost rows.
     pub fn may_have_lost_rows(&self) -> bool {
         matches!(self, Error::Interrupted { .. })
             || self.statement_error().is_some_and(LostCommits::caused)

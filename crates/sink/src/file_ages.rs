@@ -1,5 +1,5 @@
-//! Measures the age of binlog files without a clock that can jump. Only time in which the drainer
-//! runs counts.
+//! Tracks the age of binlog files in a way that is immune to clock jumps. Only the time during
+//! which the drainer runs counts.
 
 use std::path::PathBuf;
 use std::time::Duration;

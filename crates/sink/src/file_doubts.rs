@@ -1,8 +1,9 @@
-//! Finds the place of each doubt in binlog files, so that a restore from them raises it, too.
+//! Decides where to record each suspect flag in the binlog files, so that a restore from those
+//! files raises the same flag.
 //!
-//! A gap or an import lasts for a period, in which a restore may begin and end. So its record also
-//! stands at the end of the period, and among the events in between. The reader looks a little
-//! beyond its range, and so meets one of these.
+//! A gap or an import covers a period, and a restore may both start and end inside it. The flag's
+//! record is therefore repeated among the events within the period and at its end. The reader scans
+//! slightly beyond its range, so it encounters one of these records.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Writes binlog files to a directory or to a bucket, and tells which checkpoint is durable there.
+//! Writes binlog files to a directory or a bucket, and reports which checkpoint is durable there.
 
 use std::collections::VecDeque;
 use std::time::Duration;

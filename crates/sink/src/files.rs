@@ -26,16 +26,16 @@ const NO_CHECKPOINT: Checkpoint =
 /// A directory of binlog files.
 #[derive(Clone, Debug)]
 pub struct FileDestination {
-    /// The directory. It must exist, and the caller must keep other writers away from it.
+    /// The directory. It must exist, and the caller must ensure that there is no other writer.
     pub dir: PathBuf,
-    /// Moves the files to a bucket. Then `dir` has only the files that are not uploaded yet, and
-    /// need not exist.
+    /// If set, the files are moved to a bucket. `dir` then holds only the files that have not been
+    /// uploaded yet, and need not exist.
     pub upload: Option<UploadOptions>,
-    /// The upstream cluster, which each record names. 0: none.
+    /// The upstream cluster ID, which is written into each record. 0: none.
     pub cluster: ClusterId,
     /// The file for the checkpoint.
     pub savepoint: PathBuf,
-    /// How long a file is kept after its last write. None: for ever.
+    /// How long a file is kept after its last write. `None`: forever.
     pub retention: Option<Duration>,
 }
 

@@ -1,4 +1,5 @@
-//! The parts without I/O that `testing/simulation` runs. Nothing else may use them from here.
+//! Exposes the I/O-free parts of the sink to `testing/simulation`. No other crate may use this
+//! module.
 //!
 //! This module is internal: its items may change in any release.
 
@@ -23,14 +24,14 @@ use crate::{Error, Ticket};
 
 const MAX_BYTES: usize = 1 << 20;
 
-/// The row progress, as the destination keeps it.
+/// The row progress, as persisted downstream.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SavedProgress(RowProgress);
 
 /// The statements of a job.
 #[derive(Clone, Debug)]
 pub enum Statements {
-    /// Writes or deletes rows of a table with a key. It may run twice.
+    /// Writes or deletes rows of a table with a key. The statement is idempotent.
     Keyed {
         /// The statement.
         sql: Arc<String>,

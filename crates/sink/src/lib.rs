@@ -1,18 +1,21 @@
-//! Applies transactions and schema changes to a database or to binlog files, with exactly-once
-//! semantics. Also writes them to Kafka, where a crash repeats messages.
+//! Applies transactions and schema changes to a database or to binlog files with exactly-once
+//! semantics, or writes them to Kafka with at-least-once semantics.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! A [`Sink`] takes the events of the stream in order. It does not read or filter binlogs. A
-//! [`SinkQueue`] feeds it, and knows up to which position everything is durable.
+//! A [`Sink`] receives the events of the stream in order. It does not read or filter binlogs. A
+//! [`SinkQueue`] feeds it, and tracks the position up to which everything is durable.
 //!
-//! - Rows of a table with a key are reduced to their net changes: each row is deleted, or *put*
-//!   (inserted or replaced). Idempotent multi-row statements write these changes over several
-//!   connections.
-//! - Rows of keyless tables are written one transaction after the other. Each transaction also
-//!   saves the row progress.
-//! - A DDL waits for earlier changes of its tables. An intent row records each of its statements,
-//!   so that a restart after a crash repeats only what must be repeated.
+//! The checkpoint trails the applied changes, so some events are replayed after a crash. Each kind
+//! of event is written in a way that makes this replay harmless:
+//!
+//! - Changes to a table with a key are merged into net changes: each row is either deleted or *put*
+//!   (inserted or replaced). They are written over several connections, with idempotent multi-row
+//!   statements.
+//! - Changes to keyless tables are not idempotent, so they are written serially, and each
+//!   transaction also saves the row progress.
+//! - A DDL waits for earlier changes to its tables. An intent row records each of its statements,
+//!   so that a restart after a crash reruns only what is necessary.
 //!
 //! ```text
 //!         ┌─ keyed rows: net changes ─► deletes, then puts ─┐
@@ -20,13 +23,14 @@
 //!         └─ DDL: statements, each recorded ────────────────┘
 //! ```
 //!
-//! A job waits only for earlier jobs that share a conflict key or a table with it. Jobs for keyless
-//! tables run serially. Events from different calls of [`Sink::submit`] may be applied at the same
-//! time.
+//! A job waits only for earlier jobs that share a conflict key or a table with it, and jobs for
+//! keyless tables run serially. There is no barrier between batches: events from different calls to
+//! [`Sink::submit`] may be applied concurrently.
 //!
-//! `sink` passes each call to one of four backends: `mysql`, `sqlite`, `files` (which also writes
-//! [`mysql_binlog`]) or `topic`. The backends share the planning in `ddl`, `dml` and `sql`.
-//! `table_mapper` prepares events that come without table definitions.
+//! `sink` dispatches each call to one of four backends: `mysql`, `sqlite`, `files` (which also
+//! writes [`mysql_binlog`]) or `topic`. The backends share the planning code in `ddl`, `dml` and
+//! `sql`. `table_mapper` prepares events that arrive without table definitions. `doubts` tracks the
+//! suspect tables, which may be inconsistent with the upstream.
 
 pub mod bulk;
 mod checkpoint;

@@ -1,4 +1,4 @@
-//! The settings of a sink.
+//! Sink configuration.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,36 +11,38 @@ use crate::RecycleBin;
 /// Settings of a sink.
 #[derive(Clone, Debug)]
 pub struct SinkOptions {
-    /// ID of the source cluster: the key of the checkpoint row.
+    /// ID of the upstream cluster: the key of the checkpoint row.
     pub cluster_id: ClusterId,
     /// Number of connections that write rows (MySQL). Minimum: 1.
     pub workers: usize,
-    /// Number of rows in a statement. If many rows are waiting, statements get longer than this.
+    /// Number of rows per statement. Statements grow beyond this when there is a large backlog.
     /// Minimum: 1.
     pub batch_rows: usize,
-    /// Let readers of a server see only states that the source had, also after a crash. One
-    /// connection writes whole transactions in order, and commits them with their position.
+    /// Preserve transaction atomicity, so that readers of a downstream server see only states that
+    /// existed upstream, even after a crash. A single connection applies whole transactions in
+    /// order, and commits them together with their position.
     pub keep_transactions_whole: bool,
-    /// The source's time. No earlier run has applied a change above it. Zero: unknown.
+    /// The upstream timestamp at startup. No earlier run has applied a change above it. Zero:
+    /// unknown.
     pub opened_at: CommitTs,
-    /// Up to here, a run with another checkpoint may have applied the same DDLs.
+    /// DDLs up to this commit_ts may already have been applied by a run with a different
+    /// checkpoint.
     pub repeats_through: CommitTs,
     /// Schema of the checkpoint, progress and intent tables (MySQL).
     pub checkpoint_schema: String,
     /// Name of the checkpoint table (MySQL).
     pub checkpoint_table: String,
-    /// Keep the checkpoint of this Kafka topic, in the table format of the original's arbiter
-    /// (MySQL). Its schema version must be 0.
+    /// Keep the checkpoint for this Kafka topic, in the Go arbiter's table format (MySQL). Its
+    /// schema version must be 0.
     pub checkpoint_topic: Option<String>,
-    /// Another server for the checkpoint table (MySQL). The progress and intent tables stay in the
-    /// destination.
+    /// Another server for the checkpoint table (MySQL). The progress and intent tables stay
+    /// downstream.
     pub checkpoint_destination: Option<MySqlDestination>,
-    /// Marks the sink's transactions, for two clusters that replicate to each other (MySQL).
-    /// `None`: no marks.
+    /// Marks the sink's transactions, for bidirectional replication (MySQL). `None`: no marks.
     pub loopback_marks: Option<LoopbackMarks>,
-    /// Skip the values of columns that the destination lacks (MySQL).
+    /// Skip the values of columns that do not exist downstream (MySQL).
     pub skip_missing_columns: bool,
-    /// Skip a DDL with a warning if the destination lacks the database, table, column or index that
+    /// Skip a DDL with a warning if the downstream lacks the database, table, column or index that
     /// it changes. False: it is an error (MySQL).
     pub skip_ddl_of_missing_objects: bool,
     /// Observes the statements, for metrics (MySQL).
@@ -51,41 +53,41 @@ pub struct SinkOptions {
     /// Allows rows of tables with a key to arrive out of order: after later DDLs of other tables,
     /// and after later rows of keyless tables. They must still arrive before the next DDL of their
     /// own table ([`Sink::ddl_scope`](crate::Sink::ddl_scope)). With this option, a SQLite sink
-    /// saves extra state, and a TiDB destination's timestamp is rarely saved with the checkpoint.
+    /// saves extra state, and a TiDB downstream's timestamp is rarely saved with the checkpoint.
     ///
     /// A submitted transaction may also carry the net keyless changes of many records. It then has
     /// the position of the last of these changes.
     pub late_rows: bool,
     /// Which dropped and truncated tables to keep.
     pub recycle_bin: RecycleBin,
-    /// The source compares texts by their bytes, whatever the collation. The sink creates tables
-    /// that do the same.
+    /// The upstream compares strings bytewise, regardless of their collation. The sink creates
+    /// tables that do the same.
     pub source_compares_bytes: bool,
-    /// Tells which tables get only some of their changes (MySQL).
+    /// Reports which tables receive only some of their changes (MySQL).
     pub change_filter: Option<Arc<dyn ChangeFilter>>,
-    /// The caller repairs tables in doubt by copying them again. A missing row then adds a doubt
-    /// instead of causing an error.
+    /// The caller repairs suspect tables by copying them again. A missing row then flags its table
+    /// as suspect instead of causing an error.
     pub expects_repairs: bool,
-    /// Set a table aside if the destination refuses one of its changes, instead of failing. The
-    /// caller must copy it, and then call [`Doubts::take_back`](crate::Doubts::take_back). Has no
-    /// effect without `keep_checkpoint`.
+    /// Quarantine a table instead of failing when the downstream rejects one of its changes. The
+    /// caller must copy the table, and then call [`Doubts::take_back`](crate::Doubts::take_back).
+    /// Has no effect without `keep_checkpoint`.
     pub sets_tables_aside: bool,
-    /// Look for unique indexes that only the destination has, and report each row that a change
-    /// displaces through one. In SQLite, also keep the values of such columns.
+    /// Detect downstream-only unique indexes, and report each row that a change displaces through
+    /// one of them. In SQLite, also preserve the values of downstream-only columns.
     pub guards_own_rows: bool,
 }
 
-/// Knows the tables of which the caller leaves out inserts, updates or deletes on purpose.
+/// Identifies the tables for which the caller deliberately filters out inserts, updates or deletes.
 ///
-/// Such a table keeps rows that the source no longer has, and a later row may take their unique
-/// values. The sink applies its changes one by one, so that the result does not depend on the
-/// batches.
+/// Such a table retains rows that no longer exist upstream, and a later row may reuse their unique
+/// values. The sink applies its changes one at a time, so that the result does not depend on batch
+/// boundaries.
 pub trait ChangeFilter: fmt::Debug + Send + Sync {
-    /// Whether some changes of this table are left out.
+    /// Whether some row changes of this table are filtered out.
     fn leaves_out_changes(&self, database: &str, table: &str) -> bool;
 
-    /// Whether some row changes or DDLs of this table are left out. A copy would undo that, so the
-    /// sink never sets such a table aside.
+    /// Whether some row changes or DDLs of this table are filtered out. A table copy would defeat
+    /// the filter, so the sink never quarantines such a table.
     fn leaves_out_events(&self, database: &str, table: &str) -> bool {
         self.leaves_out_changes(database, table)
     }
@@ -120,9 +122,9 @@ impl Default for SinkOptions {
     }
 }
 
-/// Settings for two clusters that replicate to each other. Each transaction of a sink also updates
-/// a row of a mark table, so that the drainer in the other direction recognises the transaction and
-/// does not send it back.
+/// Configuration for bidirectional replication. Each transaction of a sink also updates a row in a
+/// mark table, so that the drainer for the opposite direction recognizes the transaction and does
+/// not replicate it back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoopbackMarks {
     /// The channel ID written into the mark. A drainer skips transactions marked with its own

@@ -1,4 +1,4 @@
-//! What a sink saves about its position in the stream.
+//! The stream positions that a sink persists.
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, Event, SchemaChange};
@@ -63,6 +63,7 @@ pub struct Checkpoint {
     pub commit_ts: CommitTs,
     /// The highest schema version of these events.
     pub schema_version: SchemaVersion,
-    /// The destination equals the source at `commit_ts`. Only true after a clean stop.
+    /// The downstream is consistent with the upstream at `commit_ts`. True only after a clean
+    /// shutdown.
     pub consistent: bool,
 }

@@ -1,8 +1,12 @@
-//! Gives events to a sink, waits for it, and advances the position. The drainer, the arbiter, a
-//! restore and a copy all do that through [`SinkQueue`].
+//! Submits events to a sink, and tracks the stream position up to which they are durable.
 //!
-//! **Invariant:** the position never passes an event that is not durable in the destination, and
-//! never falls.
+//! A sink applies events asynchronously, so a caller must not checkpoint a position merely because
+//! it has submitted the events before it. [`SinkQueue`] records the position of each submission,
+//! and advances the durable position as the sink completes them. The drainer, the arbiter, restores
+//! and table copies all use it.
+//!
+//! **Invariant:** the position never passes an event that is not durable downstream, and never
+//! moves backward.
 
 use std::collections::VecDeque;
 
@@ -44,10 +48,10 @@ impl<T: Copy> Position for Option<T> {
     }
 }
 
-/// The submissions that are not durable yet, and the position before them. This part does no I/O.
+/// The in-flight submissions, and the durable position that precedes them. Does no I/O.
 ///
-/// `T` is what the caller keeps until a submission is durable, such as its share of a memory
-/// budget.
+/// `T` is a value that the caller holds until a submission is durable, such as its share of a
+/// memory budget.
 #[derive(Debug)]
 pub struct Submissions<P, T> {
     unfinished: VecDeque<(Ticket, P, T)>,
@@ -55,12 +59,13 @@ pub struct Submissions<P, T> {
 }
 
 impl<P: Position, T> Submissions<P, T> {
-    /// Starts with everything up to `durable` in the destination.
+    /// Starts with everything up to `durable` already applied downstream.
     pub fn new(durable: P) -> Self {
         Submissions { unfinished: VecDeque::new(), durable }
     }
 
-    /// Notes that the sink has received all events up to `through`, the last ones under `ticket`.
+    /// Records that the sink has received all events up to `through`, the latest of them under
+    /// `ticket`.
     pub fn add(&mut self, ticket: Ticket, through: P, kept: T) {
         self.unfinished.push_back((ticket, through, kept));
     }
@@ -92,7 +97,7 @@ impl<P: Position, T> Submissions<P, T> {
         self.unfinished.len()
     }
 
-    /// Everything up to here is durable, so a checkpoint may name it.
+    /// Everything up to this position is durable, so it is safe to checkpoint.
     pub fn durable(&self) -> P {
         self.durable
     }
@@ -107,13 +112,13 @@ pub struct SinkQueue<P, T> {
 }
 
 impl<P: Position, T> SinkQueue<P, T> {
-    /// Starts with everything up to `durable` in the destination.
+    /// Starts with everything up to `durable` already applied downstream.
     pub fn new(sink: Sink, durable: P) -> Self {
         SinkQueue { sink, submissions: Submissions::new(durable) }
     }
 
-    /// Gives events to the sink, even if it is full. Once they are durable, the position is
-    /// `through`.
+    /// Submits events to the sink, ignoring backpressure. Once they are durable, the position
+    /// advances to `through`.
     pub async fn submit(&mut self, events: Vec<Event>, through: P, kept: T) -> Result<(), Error> {
         self.submit_through(events, CommitTs::MAX, through, kept).await
     }

@@ -1,9 +1,10 @@
-//! Tells the errors of one table from the errors of the server or the account.
+//! Distinguishes table-specific errors from server-wide and account errors.
 //!
-//! A *refusal* is an error that the table's definition or rows have caused, so that a copy of the
-//! table may cure it. An unknown error is none: a stop loses nothing, and a copy is expensive. The
-//! codes are in <https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html>,
-//! TiDB's `errno/errcode.go`, and <https://www.sqlite.org/rescode.html>.
+//! A *refusal* is a rejection caused by a table's definition or rows, which a table copy may
+//! therefore fix. An unknown error does not count as one, because stopping loses no data, whereas a
+//! copy is expensive. The codes are documented in
+//! <https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html>, TiDB's
+//! `errno/errcode.go`, and <https://www.sqlite.org/rescode.html>.
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange};

@@ -1,5 +1,5 @@
-//! Counts the rows of a destination that match given values. Checks and undos compare rows this
-//! way, without fetching them.
+//! Counts the downstream rows that match given values. Check and undo use this to compare rows
+//! without fetching them.
 
 use binlog_catalog::{Row, TableRef, Value};
 use binlog_database::{DbKind, Session};

@@ -1,5 +1,5 @@
-//! The parts of row statements. The undo builds its own statements from them, so that it writes and
-//! finds each value as the sink does.
+//! Building blocks for DML statements. Undo builds its own statements from them, so that it writes
+//! and matches each value exactly as the sink does.
 
 pub use crate::dml::json_types::changes_only_json_types;
 pub use crate::dml::key_list::{KeyList, is_storable};

@@ -1,6 +1,6 @@
-//! Names the tables that keep a user's rows in the checkpoint's database.
+//! Names the tables in the checkpoint database that hold saved user rows.
 //!
-//! Each name has the table's time, from which the drainer tells when to drop it.
+//! Each name contains a timestamp, from which the drainer determines when to drop the table.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -8,7 +8,7 @@ use binlog_types::{CommitTs, SystemClock, Ts};
 
 use crate::sql::names::{Syntax, TableName};
 
-/// Begins the name of a table that is saved whole.
+/// The name prefix of a table that is saved in its entirety.
 pub const TABLE_PREFIX: &str = "replaced";
 /// Keeps the whole name within 64 characters.
 const MAX_LABEL_CHARS: usize = 32;

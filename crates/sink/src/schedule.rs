@@ -1,7 +1,8 @@
-//! Decides which jobs may run now. Does no I/O.
+//! The dependency scheduler, which decides which jobs may run concurrently. Does no I/O.
 //!
 //! A job claims the rows, tables or databases that it changes. It waits for all earlier unfinished
-//! jobs with an overlapping claim, and for no others. So a DDL delays only jobs of its own tables.
+//! jobs with an overlapping claim, and for no others, so a DDL blocks only the jobs of its own
+//! tables.
 //!
 //! Jobs are added in groups. Each group gets a sequence number, its *ticket*. Groups are not
 //! barriers: a job can start before the previous group has finished.

@@ -1,4 +1,4 @@
-//! The interface of the crate: a sink for any kind of destination.
+//! The crate's main interface: a sink for any type of downstream.
 
 mod stream_doubts;
 
@@ -22,7 +22,7 @@ use crate::{Checkpoint, DdlScope, Error, SinkOptions, position};
 /// The file that stores the doubts, beside the savepoint.
 const DOUBTS_FILE: &str = "doubts.json";
 
-/// Applies events to one destination.
+/// Applies events to one downstream.
 #[derive(Debug)]
 pub struct Sink {
     backend: Backend,
@@ -55,10 +55,10 @@ enum Backend {
 pub struct Ticket(pub(crate) u64);
 
 impl Sink {
-    /// Connects to the destination. If the sink keeps a checkpoint, creates the tables for it.
+    /// Connects to the downstream. If the sink keeps a checkpoint, creates the tables for it.
     ///
     /// # Errors
-    /// If the destination cannot be opened, or its checkpoint cannot be read.
+    /// If the downstream cannot be opened, or its checkpoint cannot be read.
     pub async fn open(destination: &Destination, options: SinkOptions) -> Result<Self, Error> {
         let place = options.keep_checkpoint.then(|| {
             Place::beside(
@@ -102,13 +102,14 @@ impl Sink {
         })
     }
 
-    /// The tables of the destination that may differ from the source. The sink saves them with each
-    /// checkpoint.
+    /// The suspect tables, which may be inconsistent with the upstream. The sink saves them with
+    /// each checkpoint.
     pub fn doubts(&self) -> &Doubts {
         &self.doubts
     }
 
-    /// The sink's right to write. `None`: the destination is no server, or has no checkpoint.
+    /// The sink's exclusive write permission. `None`: the downstream is not a server, or has no
+    /// checkpoint.
     pub fn writer(&self) -> Option<Arc<Writer>> {
         let Backend::MySql(sink) = &self.backend else { return None };
         sink.saved_state.as_ref().map(|state| Arc::clone(&state.writer))
@@ -123,7 +124,7 @@ impl Sink {
         Sink::open_files_as(destination, None).await
     }
 
-    /// Like [`Sink::open_files`]. With `mysql`, the files are MySQL's binlog, and need
+    /// Like [`Sink::open_files`]. With `mysql`, the files are a MySQL binlog, which requires
     /// [`Sink::submit_through`].
     ///
     /// # Errors
@@ -159,7 +160,7 @@ impl Sink {
     /// checkpoint.
     ///
     /// # Errors
-    /// Never. A later version may read the checkpoint from the destination.
+    /// Never. A later version may read the checkpoint from the downstream.
     pub async fn checkpoint(&self) -> Result<Option<Checkpoint>, Error> {
         Ok(match &self.backend {
             Backend::MySql(sink) => sink.checkpoint(),
@@ -181,14 +182,15 @@ impl Sink {
         (progress.record, progress.applied_changes)
     }
 
-    /// The DDL jobs that earlier runs have begun after the checkpoint. The jobs that took effect
-    /// early must again come before their rows. The sink applies each once, at whatever position.
+    /// The DDL jobs that earlier runs started after the checkpoint. Jobs that took effect early
+    /// must again be submitted before their rows. The sink applies each job once, regardless of its
+    /// position.
     pub fn begun_jobs(&self) -> &[JobId] {
         &self.begun_jobs
     }
 
-    /// The jobs of [`Sink::begun_jobs`] whose result the destination has for certain. It may have
-    /// refused the others, so a user's skip must still be able to leave them out.
+    /// The subset of [`Sink::begun_jobs`] that has definitely been applied downstream. The others
+    /// may have been rejected, so the user must still be able to skip them.
     pub fn finished_jobs(&self) -> Vec<JobId> {
         match &self.backend {
             Backend::MySql(sink) => sink.finished_jobs(),
@@ -197,14 +199,14 @@ impl Sink {
         }
     }
 
-    /// The transaction of which an earlier run has applied only some rows.
+    /// The transaction that an earlier run applied only partially.
     pub fn partly_applied(&self) -> Option<RecordId> {
         let (record, rows) = self.applied_keyless();
         (1..position::RowProgress::ALL_CHANGES).contains(&rows).then_some(record)
     }
 
-    /// The position below which an earlier run may have left something half done. From here on,
-    /// whole transactions give the destination only states that the source had.
+    /// The position below which an earlier run may have left partially applied changes. From here
+    /// on, applying transactions atomically produces only states that existed upstream.
     pub fn consistent_from(&self) -> CommitTs {
         match &self.backend {
             Backend::MySql(sink) => sink.saved_state.as_ref().map(|state| state.consistent_from()),
@@ -213,18 +215,19 @@ impl Sink {
         .unwrap_or_default()
     }
 
-    /// Says that the filter has changed, so that the whole transactions which an earlier run has
-    /// committed after the checkpoint may lack tables. A server gets their rows again.
+    /// Notifies the sink that the filter has changed, so the transactions that an earlier run
+    /// committed atomically after the checkpoint may be missing some tables. On a server, their
+    /// rows are then applied again.
     ///
     /// # Errors
-    /// If the destination cannot be written.
+    /// If the downstream cannot be written.
     pub async fn repeat_after_checkpoint(&mut self) -> Result<(), Error> {
         let Backend::MySql(sink) = &mut self.backend else { return Ok(()) };
         sink.forget_exact_progress().await
     }
 
-    /// Says that another filter has counted the rows of [`Sink::partly_applied`]. The tables that
-    /// resume by this count come into doubt.
+    /// Notifies the sink that the row progress of [`Sink::partly_applied`] was counted under a
+    /// different filter. The tables that resume from this count are flagged as suspect.
     pub fn distrust_row_progress(&mut self) {
         self.miscounted = self.partly_applied();
     }
@@ -240,8 +243,8 @@ impl Sink {
         }
     }
 
-    /// Makes the sink read the definitions of the destination's tables again. Call this after
-    /// somebody else has changed them, and when all submitted events are durable.
+    /// Makes the sink reload the downstream table definitions. Call this after they have been
+    /// changed externally, once all submitted events are durable.
     pub fn reread_tables(&mut self) {
         match &mut self.backend {
             Backend::MySql(sink) => sink.reread_tables(),
@@ -256,7 +259,7 @@ impl Sink {
         DdlScope::of(ddl, self.destination_kind())
     }
 
-    /// Whether the destination itself keeps dropped tables, so that a later DDL can recover them.
+    /// Whether the downstream itself keeps dropped tables, so that a later DDL can recover them.
     /// Only TiDB does.
     pub fn keeps_dropped_tables(&self) -> bool {
         self.destination_kind() == DbKind::TiDb
@@ -271,8 +274,8 @@ impl Sink {
         }
     }
 
-    /// Whether the caller should submit more events now. This is advisory: the sink accepts further
-    /// events, but they only queue up in memory.
+    /// The backpressure signal: whether the caller should submit more events now. This is advisory.
+    /// The sink accepts further events, but they only queue up in memory.
     pub fn has_room(&self) -> bool {
         match &self.backend {
             Backend::MySql(sink) => sink.has_room(),
@@ -282,7 +285,7 @@ impl Sink {
         }
     }
 
-    /// Returns how many jobs wait or run, for metrics.
+    /// Returns the number of queued and running jobs, for metrics.
     pub fn unfinished_jobs(&self) -> usize {
         match &self.backend {
             Backend::MySql(sink) => sink.unfinished_jobs(),
@@ -292,12 +295,12 @@ impl Sink {
         }
     }
 
-    /// Starts to apply events in the background. Submit them in the order of the stream. After a
-    /// crash, submit all events after the checkpoint again: the sink skips or repeats what is
-    /// already applied, so that each event takes effect exactly once.
+    /// Starts applying events in the background. Submit them in stream order. After a crash,
+    /// resubmit all events after the checkpoint: the sink skips or idempotently reapplies those
+    /// that were already applied, so that each event takes effect exactly once.
     ///
     /// The sink retries after deadlocks and lost connections. After an error, open a new sink and
-    /// continue from its checkpoint.
+    /// resume from its checkpoint.
     ///
     /// # Errors
     /// If the sink cannot plan the statements of an event. Errors from running the statements are
@@ -308,7 +311,8 @@ impl Sink {
 
     /// Like [`Sink::submit`], but only the commits up to `complete_through` are known to be
     /// complete. A Kafka sink buffers the rows of a later commit_ts until it has them all. The
-    /// ticket does not cover buffered rows. A sink that keeps transactions whole does the same.
+    /// ticket does not cover buffered rows. A sink that applies transactions atomically does the
+    /// same.
     ///
     /// # Errors
     /// As [`Sink::submit`].
@@ -348,8 +352,8 @@ impl Sink {
         Ok(ticket)
     }
 
-    /// Whether the sink holds events back. Only a call of [`Sink::submit_through`] releases them,
-    /// even one without events.
+    /// Whether the sink is buffering events. Only a call to [`Sink::submit_through`] releases them,
+    /// even if that call has no events.
     pub fn holds_events(&self) -> bool {
         match &self.backend {
             Backend::MySql(sink) => sink.holds_events(),
@@ -359,8 +363,8 @@ impl Sink {
         }
     }
 
-    /// Notes that the stream lacks `what` from `since` on. MySQL's binlog then gets a new server
-    /// UUID.
+    /// Records that `what` is missing from the stream as of `since`. The MySQL binlog then switches
+    /// to a new server UUID.
     ///
     /// # Errors
     /// If the files cannot be written.
@@ -407,12 +411,12 @@ impl Sink {
     /// Saves the checkpoint, if the sink keeps one. First wait until all events up to the
     /// checkpoint are durable ([`Sink::wait_for_progress`]).
     ///
-    /// A sink for a bucket saves the checkpoint in a later call, once the events are uploaded. A
-    /// sink for Kafka may skip a checkpoint. [`Sink::checkpoint`] returns the saved one. It is
-    /// never consistent while a table is set aside.
+    /// A bucket sink saves the checkpoint in a later call, once the events are uploaded. A Kafka
+    /// sink may skip a checkpoint. [`Sink::checkpoint`] returns the saved one. It is never marked
+    /// as consistent while a table is quarantined.
     ///
     /// # Errors
-    /// If the destination cannot be written.
+    /// If the downstream cannot be written.
     pub async fn save_checkpoint(&mut self, mut checkpoint: Checkpoint) -> Result<(), Error> {
         checkpoint.consistent &= !self.doubts.has_tables_aside();
         self.doubts.save().await?;

@@ -1,4 +1,4 @@
-//! The checkpoint of a second sink, which runs beside the replication's sink for a while.
+//! The checkpoint of a secondary sink that temporarily runs alongside the main replication sink.
 
 use binlog_database::{Destination, Error, OwnTable, Session};
 
@@ -38,17 +38,17 @@ impl TemporaryCheckpoint {
     /// Whether a sink has been opened with this checkpoint.
     ///
     /// # Errors
-    /// If the destination cannot be read.
+    /// If the downstream cannot be read.
     pub async fn exists(&self, session: &mut Session) -> Result<bool, Error> {
         let (schema, table) = self.place(session.is_sqlite());
         session.has_table(&schema, table).await
     }
 
-    /// Drops the tables. The tables that lead to others go last, so that a second call finds the
-    /// rest.
+    /// Drops the tables. Those that reference other tables are dropped last, so that a retry can
+    /// find whatever remains.
     ///
     /// # Errors
-    /// If the destination cannot be written.
+    /// If the downstream cannot be written.
     pub async fn remove(&self, session: &mut Session) -> Result<(), Error> {
         if !self.exists(session).await? {
             return Ok(());

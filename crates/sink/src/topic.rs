@@ -1,4 +1,4 @@
-//! Writes events to a topic of Kafka, and the checkpoint to a savepoint file or to a database.
+//! Writes events to a Kafka topic, and the checkpoint to a savepoint file or to a database.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::checkpoint::CheckpointTable;
 use crate::{Checkpoint, Error, SinkOptions};
 
-/// A topic of Kafka.
+/// A Kafka topic.
 #[derive(Clone, Debug)]
 pub struct TopicDestination {
     /// Brokers and topic.

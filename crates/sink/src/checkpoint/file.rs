@@ -1,5 +1,4 @@
-//! Reads and writes a checkpoint as a file in the format of the Go version of TiDB Binlog, the
-//! *original*.
+//! Reads and writes the savepoint file, in the checkpoint format of the Go implementation.
 
 use std::fs;
 use std::io::ErrorKind;

@@ -1,5 +1,4 @@
-//! Reads and writes the JSON text of a checkpoint, as the Go version of TiDB Binlog (the
-//! *original*) does.
+//! Reads and writes a checkpoint as JSON, in the format of the Go implementation.
 
 use binlog_types::{CommitTs, SchemaVersion};
 use serde::Deserialize;

@@ -1,4 +1,4 @@
-//! Reads and writes checkpoints in the formats of the Go version of TiDB Binlog.
+//! Reads and writes checkpoints in the formats of the Go implementation.
 //!
 //! `file` handles the savepoint file, for binlog files and Kafka. `json` handles the text in the
 //! checkpoint table, for servers and SQLite.

@@ -1,8 +1,8 @@
-//! Removes AUTO_INCREMENT from a column while the indexes of its table change.
+//! Temporarily removes AUTO_INCREMENT from a column while the table's indexes are altered.
 //!
-//! Servers accept AUTO_INCREMENT only if an index starts with the column. An ALTER TABLE may drop
-//! that index before it adds another one. Then the sink removes AUTO_INCREMENT first, and adds it
-//! again at the end.
+//! Servers require an AUTO_INCREMENT column to be the first column of an index. If an ALTER TABLE
+//! drops that index before it adds another, the sink removes AUTO_INCREMENT first and restores it
+//! at the end.
 
 use binlog_catalog::{Column, Table, flag};
 use binlog_database::names::backtick;

@@ -1,4 +1,4 @@
-//! Writes the definition of a column in the MySQL dialect.
+//! Generates column definitions in the MySQL dialect.
 
 use std::borrow::Cow;
 
@@ -77,7 +77,7 @@ pub(super) fn column_definition(
     out
 }
 
-/// Writes a column for a TiDB, which needs no adjustments.
+/// Generates a column definition for TiDB, which needs no adjustments.
 pub fn tidb_column_definition(column: &Column) -> String {
     let dialect = Dialect::new(DbKind::TiDb, Default::default());
     column_definition(

@@ -1,4 +1,4 @@
-//! Writes the changes of a table's columns as clauses of ALTER TABLE, in the MySQL dialect.
+//! Generates the ALTER TABLE clauses for column changes, in the MySQL dialect.
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, ColumnType, Ddl, Table, flag, tp};

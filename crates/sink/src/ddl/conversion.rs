@@ -1,8 +1,9 @@
 //! Converts the values of a column to a new type as TiDB does.
 //!
 //! Other servers convert some values differently. For example, TiDB converts `'1.5'` to the integer
-//! 2, but MariaDB converts it to 1. So the sink takes the column through intermediate types whose
-//! conversions agree on all servers. Where no such types exist, an UPDATE converts the values.
+//! 2, but MariaDB converts it to 1. The sink therefore takes the column through intermediate types
+//! whose conversions agree on all servers. Where no such types exist, an UPDATE converts the
+//! values.
 
 use binlog_catalog::{ColumnType, tp};
 use binlog_database::DbKind;

@@ -1,7 +1,8 @@
-//! Knows the changes of a column's type after which MySQL and MariaDB have the same values as TiDB.
+//! Lists the column type changes after which MySQL and MariaDB have the same values as TiDB.
 //!
-//! The live test `conversions` runs each pair of types with their edge values. A pair is listed
-//! here only if that test shows it to be equal. Any other pair puts the table in doubt.
+//! The live test `conversions` converts edge values between each pair of types, and a pair is
+//! listed here only if that test shows identical results. Any other pair flags the table as
+//! suspect.
 
 use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, doubt_about, tp};
 use binlog_database::DbKind;

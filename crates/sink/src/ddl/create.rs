@@ -1,4 +1,4 @@
-//! Writes CREATE TABLE in the MySQL dialect.
+//! Generates CREATE TABLE statements in the MySQL dialect.
 
 use binlog_catalog::{Index, Table, TableRef};
 use binlog_database::literal;

@@ -1,4 +1,5 @@
-//! Describes what the destination supports, and chooses character sets and collations that it has.
+//! Describes the downstream's capabilities, and chooses character sets and collations that it
+//! supports.
 
 use std::collections::HashSet;
 

@@ -1,7 +1,8 @@
-//! Finds the DDLs after which a destination may have other rows than the source.
+//! Detects DDLs that may leave the downstream rows inconsistent with the upstream, and flags their
+//! tables as suspect.
 //!
-//! A doubt that needs a query of the destination must be saved before its DDL runs. A run after a
-//! crash finds the others again.
+//! A flag that depends on querying the downstream must be saved before its DDL runs. The other
+//! flags are derived again after a crash.
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};

@@ -1,4 +1,4 @@
-//! Removes the clauses of a DDL that drop an index which the destination no longer has.
+//! Removes the clauses of a DDL that drop an index which no longer exists downstream.
 //!
 //! The sink drops some unique indexes before the DDL arrives (an *early index drop*). The
 //! unmodified DDL would then fail on the missing index.

@@ -2,8 +2,9 @@
 //!
 //! That collation follows Unicode 9.0. MariaDB and MySQL 5.7 have collations for other versions of
 //! Unicode, under which some distinct values are equal, such as Georgian `ა` and `Ა`. In a unique
-//! index, one such row would replace the other. So the columns of unique indexes get a binary
-//! collation there, and the expressions that the sink writes over them name the approximation.
+//! index, one such row would replace the other. The columns of unique indexes therefore get a
+//! binary collation there, and the expressions that the sink writes over them name the
+//! approximation.
 
 use std::borrow::Cow;
 

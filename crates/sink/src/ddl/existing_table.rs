@@ -1,8 +1,7 @@
-//! Tells whether a table that the destination already has would change the source's rows without an
-//! error.
+//! Detects whether a pre-existing downstream table would silently alter the upstream rows.
 //!
-//! A missing column, or a value that is too large, needs no check here: the server refuses that
-//! value, or warns of it.
+//! Missing columns and oversized values need no check here, because the server reports them with an
+//! error or a warning.
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{
@@ -16,11 +15,12 @@ use binlog_types::{CommitTs, Doubt, DoubtCause};
 use super::sqlite::sqlite_type;
 use crate::sql::generated::is_zoned;
 
-/// Returns a doubt if the destination has a table with the name of `table` that could change its
-/// rows without an error. `compares_bytes`: see [`crate::SinkOptions::source_compares_bytes`].
+/// Returns a suspect flag if the downstream already has a table with the name of `table` that could
+/// silently alter its rows. For `compares_bytes`, see
+/// [`crate::SinkOptions::source_compares_bytes`].
 ///
 /// # Errors
-/// If the destination cannot be read.
+/// If the downstream cannot be read.
 pub async fn existing_table_doubt(
     session: &mut Session,
     table: &TableRef,

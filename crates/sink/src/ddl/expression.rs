@@ -1,5 +1,5 @@
-//! Adds collations to the expressions of generated columns, so that other servers compare texts as
-//! TiDB does.
+//! Adds collations to the expressions of generated columns, so that other servers compare strings
+//! as TiDB does.
 //!
 //! A string comparison normally takes its collation from a text column. If the expression uses no
 //! such column, TiDB compares bytewise, while other servers use the default collation of the

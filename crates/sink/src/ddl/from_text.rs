@@ -1,7 +1,7 @@
-//! Translates a CREATE TABLE that exists only as text, as in a backup or a Kafka message.
+//! Translates a CREATE TABLE that is available only as SQL text, as in a backup or a Kafka message.
 //!
-//! The text is parsed into a definition, so the table becomes what the planner makes of a streamed
-//! or copied one.
+//! The text is parsed into a table definition, so the planner produces the same table as it does
+//! for streaming replication or a table copy.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Adds a hidden primary key to tables that have no primary key in the source.
+//! Adds a hidden primary key to tables that have none upstream.
 //!
 //! MySQL can be configured to reject tables without a primary key, or to add an invisible primary
 //! key to them. With either setting, the sink creates the invisible column that MySQL would add.

@@ -1,4 +1,5 @@
-//! Decides how a column or index must differ from the source, so that MySQL and MariaDB accept it.
+//! Decides how a column or index must deviate from its upstream definition to fit the limits of
+//! MySQL and MariaDB.
 //!
 //! These servers have lower limits on row and key length than TiDB. Some columns also need more
 //! space there, because their character set becomes utf8mb4.

@@ -1,12 +1,12 @@
-//! Plans the statements that replay a DDL in the destination.
+//! Plans the statements that replay a DDL downstream.
 //!
-//! Start at `planner`: it turns a DDL into `statement`s for a `dialect`. For MySQL and MariaDB,
-//! `create` and `alter` write them from the table definitions, which `table_diff` and `index_diff`
-//! compare. `sqlite` does the same for SQLite. TiDB usually gets the user's text, adapted by
-//! `statement_text`. `from_text` brings a CREATE TABLE that exists only as text to `create`.
-//! `scope` lists the tables that a DDL touches. `doubts` and `conversion_doubts`
-//! find the tables that may differ afterwards. Each other file handles one feature, such as
-//! partitions or renames.
+//! Start at `planner`, which turns a DDL into `statement`s for a `dialect`. For MySQL and MariaDB,
+//! `create` and `alter` generate them from the table definitions, which `table_diff` and
+//! `index_diff` compare. `sqlite` does the same for SQLite. TiDB usually receives the user's SQL
+//! text, adapted by `statement_text`. `from_text` parses a CREATE TABLE that is available only as
+//! text, and passes it to `create`. `scope` lists the tables that a DDL touches. `doubts` and
+//! `conversion_doubts` flag the tables that a DDL may leave inconsistent. Each of the other files
+//! handles one feature, such as partitions or renames.
 
 mod alter;
 mod auto_increment;

@@ -1,8 +1,8 @@
-//! The versions of the rule that gives each event of MySQL's binlog its GTIDs.
+//! Versions of the rule that assigns GTIDs to the events of the MySQL binlog.
 //!
-//! A DDL takes one GTID for each planned statement. So a plan that gets more or fewer statements
-//! needs a new numbering, and the earlier ones must keep their plans.
-//! `testing/e2e/tests/it/released/mysql_binlog.rs` checks that.
+//! A DDL consumes one GTID per planned statement. Changing the number of statements in a plan
+//! therefore requires a new numbering version, and the earlier versions must keep their plans.
+//! `testing/e2e/tests/it/released/mysql_binlog.rs` verifies this.
 
 use std::fmt;
 
@@ -19,7 +19,7 @@ use super::table_diff::TableDiff;
 pub struct Numbering(u32);
 
 impl Numbering {
-    /// The numbering of the directories whose state file names none.
+    /// The numbering of directories whose state file does not specify one.
     pub const FIRST: Self = Numbering(1);
     /// Adds conversion steps to some changes of a column's type, so that the values match TiDB's.
     pub(crate) const MORE_CONVERSIONS: Self = Numbering(2);
@@ -36,9 +36,9 @@ impl Numbering {
         Some(Numbering(number)).filter(|numbering| numbering.is_known())
     }
 
-    /// Whether the releases with this numbering gave `ddl` the GTIDs of a DROP and an ADD, although
-    /// it renames a column. That plan loses values, so it is not kept. The caller must begin a new
-    /// UUID instead.
+    /// Whether releases with this numbering mistook the column rename in `ddl` for a DROP and an
+    /// ADD, and assigned GTIDs accordingly. That plan loses data, so it is not preserved, and the
+    /// caller must switch to a new server UUID instead.
     pub fn has_misread(self, ddl: &Ddl) -> bool {
         let [SchemaChange::AlterTable { before, after }] = &ddl.changes[..] else { return false };
         if self >= Self::EXACT_COLUMNS || ddl.job_type != job_type::MULTI_SCHEMA_CHANGE {

@@ -1,9 +1,9 @@
-//! Deletes or exchanges the rows of a partition in a destination without partitions. Selects the
-//! rows with a WHERE condition that is derived from the partition's definition.
+//! Deletes or exchanges the rows of a partition in an unpartitioned downstream table, selecting
+//! them with a WHERE condition derived from the partition's definition.
 //!
 //! Supports these kinds of partitions:
 //!
-//! - RANGE and LIST over columns, or over an expression that the destination can evaluate, too
+//! - RANGE and LIST over columns, or over an expression that the downstream can also evaluate
 //! - HASH
 //! - KEY over integers, decimals, times and most strings. TiDB hashes other types in a form that
 //!   SQL cannot compute.
@@ -315,8 +315,9 @@ pub(super) fn exchanged_condition(
     partitions.partition_condition(&partitioned.table, index, dialect)
 }
 
-/// Writes a query for each partition of a table in TiDB. It returns a row if the partition has one
-/// that belongs elsewhere. If SQL cannot select the partition's rows, each of them may be one.
+/// Generates one query per partition of a TiDB table, which returns a row if the partition contains
+/// a misplaced row. If the partition's condition cannot be expressed in SQL, every row counts as
+/// misplaced.
 pub fn misplaced_row_queries(TableRef { schema, table }: &TableRef) -> Vec<String> {
     let Some(partitions) = PartitionInfo::of(table).filter(|_| table.partitioned) else {
         return Vec::new();

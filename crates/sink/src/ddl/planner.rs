@@ -1,8 +1,8 @@
 //! Plans the statements for a DDL from the definitions of the databases and tables that it changed.
 //!
-//! These definitions are more reliable than the text of the DDL. For example, a DROP of two tables
-//! arrives as two DDLs with the same text. But the definitions lack some features that only TiDB
-//! has, such as partitions. So a TiDB destination usually gets the original text.
+//! The definitions are more reliable than the DDL's SQL text: a DROP of two tables, for example,
+//! arrives as two DDLs with the same text. However, they omit some TiDB-specific features, such as
+//! partitions, so a TiDB downstream usually receives the original text.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! Lists the databases and tables that a DDL changes.
 //!
-//! A DDL starts only after all earlier rows of these tables are applied. A record of its start, the
-//! *intent*, is saved first. So if a run finds an intent after a crash, it skips the rows before
-//! that DDL.
+//! A DDL starts only after all earlier rows of these tables have been applied, and after a record
+//! of its start, the *intent*, has been saved. A run that finds an intent after a crash can
+//! therefore skip the rows that precede that DDL.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Describes tables and databases as MySQL's binlog defines them, for the clients' questions.
+//! Describes tables and databases as the MySQL binlog defines them, to answer clients' metadata
+//! queries.
 
 use binlog_catalog::{Column, Index, IndexColumn, Table, flag, tp};
 use binlog_database::names::backtick;
@@ -12,7 +13,7 @@ use super::innodb_limits::{Adjustments, prefix_lengths};
 use super::supported_parts::{supported_indexes, visible_columns};
 use crate::warn_once::WarnOnce;
 
-/// Writes definitions in the dialect of MySQL's binlog.
+/// Renders definitions in the dialect of the MySQL binlog.
 #[derive(Clone, Debug)]
 pub struct Definitions(pub(crate) Dialect);
 
@@ -28,8 +29,8 @@ impl Definitions {
         Definitions(dialect)
     }
 
-    /// The answer to SHOW CREATE TABLE: the clauses of the binlog's statement in MySQL's layout,
-    /// which some clients read line by line.
+    /// The output of SHOW CREATE TABLE: the clauses of the binlog's statement, in MySQL's layout,
+    /// because some clients parse it line by line.
     pub fn table(&self, table: &Table) -> String {
         let columns = visible_columns(table).map(|column| self.column_line(table, column));
         let indexes = supported_indexes(table, "", &mut WarnOnce::silent())
@@ -66,7 +67,7 @@ impl Definitions {
         self.0.charset_and_collation(charset, collation, "", &mut WarnOnce::silent()).1
     }
 
-    /// The name, columns and indexes that a table has in a MySQL that follows the binlog.
+    /// The name, columns and indexes that a table has in a MySQL replica of the binlog.
     pub fn stored(&self, table: &Table) -> Table {
         let columns = visible_columns(table)
             .enumerate()

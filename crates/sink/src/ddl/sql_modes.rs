@@ -1,8 +1,8 @@
-//! Finds the SQL modes under which the source has read a DDL's text. Binlogs do not have them, but
-//! the resulting table shows them.
+//! Infers the SQL modes under which the upstream parsed a DDL. Binlogs do not record them, but the
+//! resulting table definition reveals them.
 //!
-//! This is a guess, so the sink compares the destination's result with the source's. Backslashes
-//! need no mode: see [`binlog_catalog::ddl::with_exact_strings`].
+//! This is a heuristic, so the sink compares the downstream result with the upstream definition.
+//! Backslashes need no mode: see [`binlog_catalog::ddl::with_exact_strings`].
 
 use binlog_catalog::ddl::strings_in;
 use binlog_catalog::internals::{Cursor, SqlName as _};

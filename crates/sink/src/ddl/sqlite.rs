@@ -1,10 +1,10 @@
-//! Writes the statements of a DDL for SQLite.
+//! Generates the statements of a DDL for SQLite.
 //!
 //! - Integers become INTEGER, floating-point numbers REAL, and bytes BLOB.
 //! - Everything else becomes TEXT, including decimals, times and BIGINT UNSIGNED: SQLite would
-//!   round or refuse them.
-//! - Texts are compared by their bytes, because SQLite does not have the source's collations. So
-//!   values that are unique in the source are also unique in SQLite.
+//!   round or reject them.
+//! - Strings are compared bytewise, because SQLite does not have the upstream collations. Values
+//!   that are unique upstream are therefore unique in SQLite as well.
 //! - For an ALTER TABLE, the sink creates a new table and copies the rows into it.
 
 use binlog_catalog::internals::SqlName as _;
@@ -224,7 +224,7 @@ pub(super) fn rename_table(rename: &Rename) -> Vec<String> {
     statements
 }
 
-/// Writes the statements that give a table of a SQLite file, and its indexes, the name of `to`.
+/// Generates the statements that rename a SQLite table, and its indexes, to the name of `to`.
 pub fn sqlite_rename(from: &TableRef, to: &TableRef) -> Vec<String> {
     super::rename::order_renames(&[(from, to)]).iter().flat_map(rename_table).collect()
 }

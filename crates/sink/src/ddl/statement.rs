@@ -1,4 +1,4 @@
-//! The statements that replay a DDL in the destination.
+//! The statements that replay a DDL downstream.
 
 use binlog_types::Zone;
 

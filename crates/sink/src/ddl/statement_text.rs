@@ -1,15 +1,14 @@
-//! Replays a DDL in a TiDB destination from its original text, which may use partitions and other
+//! Replays a DDL in a TiDB downstream from its original text, which may use partitions and other
 //! TiDB features.
 //!
 //! The sink changes the text in these cases:
 //!
-//! - It escapes the strings whose backslashes the source has read as plain characters.
+//! - It escapes the strings whose backslashes the upstream parsed as ordinary characters.
 //! - It removes DROP INDEX clauses for indexes that the sink dropped early (see
 //!   `dropped_indexes.rs`). Otherwise, the whole statement would fail.
-//! - It turns TTL off, because the binlogs contain the rows that TTL deletes in the source.
-//! - It recovers a table by its name, and not by a job ID, because the destination has other job
-//!   IDs.
-//! - It makes [zoned columns](super::zoned_columns) plain ones.
+//! - It turns TTL off, because the binlogs contain the rows that TTL deletes upstream.
+//! - It recovers a table by its name, not by job ID, because job IDs differ downstream.
+//! - It turns [zoned columns](super::zoned_columns) into ordinary columns.
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, TokenKind, tokens};

@@ -1,4 +1,4 @@
-//! Selects which columns and indexes of a table are created in the destination.
+//! Selects which columns and indexes of a table are created downstream.
 
 use binlog_catalog::{Column, Index, Table, tp};
 

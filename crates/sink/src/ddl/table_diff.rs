@@ -1,4 +1,4 @@
-//! Finds out which columns and indexes are the same in two versions of a table.
+//! Matches the columns and indexes of two versions of a table.
 
 use binlog_catalog::internals::new_column_ids;
 use binlog_catalog::{Column, Ddl, Index, Table};

@@ -1,4 +1,4 @@
-//! Warns about table features that are replicated only to TiDB destinations.
+//! Warns about table features that are replicated only to a TiDB downstream.
 
 use binlog_catalog::{Table, TableKind, TableRef};
 

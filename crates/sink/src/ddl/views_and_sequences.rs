@@ -1,5 +1,5 @@
-//! Plans views and sequences. Their statement is the DDL's own text. If that does not define them,
-//! as in a FLASHBACK DATABASE, the statement is written from TiDB's JSON.
+//! Plans the statements for views and sequences. The DDL's own SQL text is used if it defines the
+//! object. Otherwise, as for FLASHBACK DATABASE, the statement is generated from TiDB's JSON.
 
 use binlog_catalog::ddl::creation_order;
 use binlog_catalog::{SchemaChange, Table, TableKind, TableRef};

@@ -1,7 +1,8 @@
-//! Stored generated columns whose value depends on the time zone of the session that wrote the row.
+//! Handles *zoned columns*: stored generated columns whose value depends on the time zone of the
+//! session that wrote the row.
 //!
-//! A destination would compute them in UTC. The binlogs have their values, so the sink makes them
-//! plain columns.
+//! The downstream would compute them in UTC. Their values are in the binlogs, so the sink creates
+//! them as ordinary columns.
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};

@@ -1,8 +1,7 @@
-//! Computes conflict keys. Rows that share a conflict key must be written in the order of the
-//! stream.
+//! Computes conflict keys. Rows that share a conflict key must be written in stream order.
 //!
-//! A conflict key is a hash of the values in a unique key. The destination decides which values are
-//! equal, by its collations, padding and prefixes. So two values must hash alike if *any* server
+//! A conflict key is a hash of the values in a unique key. Equality is decided by the downstream's
+//! collations, padding and index prefixes, so two values must have the same hash if *any* server
 //! might treat them as equal. A collision between different values is harmless: it only prevents
 //! their rows from being written in parallel.
 //!

@@ -1,7 +1,7 @@
 //! Computes how many copies of each row must be inserted into keyless tables, or deleted from them.
 //!
 //! Equal rows of such a table cannot be told apart, so only their number matters. An update deletes
-//! one copy of a row and inserts one copy of another. If a row changes many times, the destination
+//! one copy of a row and inserts one copy of another. If a row changes many times, the downstream
 //! searches for it only once.
 
 use std::collections::HashMap;

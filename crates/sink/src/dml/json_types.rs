@@ -1,4 +1,4 @@
-//! Detects updates that the downstream takes for no change.
+//! Detects updates that the downstream treats as no-ops.
 //!
 //! MySQL 8 and TiDB compare JSON by value, so `2` equals `2.0`, and they do not write a row that
 //! compares equal to the stored one: see `updateRecord` in

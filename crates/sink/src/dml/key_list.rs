@@ -1,4 +1,4 @@
-//! Writes the condition that finds many rows by their keys, in the MySQL dialect.
+//! Generates the condition that selects many rows by key, in the MySQL dialect.
 
 use binlog_catalog::{Row, Value};
 use binlog_database::{DbKind, literal};

@@ -1,11 +1,11 @@
-//! Reduces row changes to net changes, and writes the statements for them.
+//! Reduces row changes to net changes, and generates the statements for them.
 //!
-//! `batch` groups the changes by table. `net_changes` reduces the changes of tables with a key, and
-//! `copy_counts` the changes of keyless tables. Changes that cannot be reduced stay a list of
-//! `ordered_change`s. `statement` and `key_list` write the SQL, `placeholder` fills in missing key
-//! values, and `conflict` computes the keys by which the scheduler orders rows. `own_index` tells
-//! the unique indexes of the user from the indexes of the source, and `json_types` detects updates
-//! that the downstream skips.
+//! `batch` groups the changes by table. `net_changes` merges the changes of tables with a key, and
+//! `copy_counts` those of keyless tables. Changes that cannot be merged remain a list of
+//! `ordered_change`s. `statement` and `key_list` generate the SQL, `placeholder` fills in missing
+//! key values, and `conflict` computes the keys by which the scheduler orders rows. `own_index`
+//! distinguishes downstream-only unique indexes from replicated ones, and `json_types` detects
+//! updates that the downstream skips.
 
 pub(crate) mod batch;
 pub(crate) mod conflict;

@@ -1,9 +1,9 @@
-//! Reduces all changes of a row to its last state: the row is deleted, or *put*, which means
+//! Reduces all changes of a row to its final state: the row is deleted, or *put*, which means
 //! inserted or replaced.
 //!
 //! All deletes of a table run before all puts. The puts may then run in any order and in parallel,
 //! even if rows swap the values of a unique key. They do not conflict with each other, because all
-//! these rows exist together in the source. A put can only conflict with the old state of another
+//! these rows exist together upstream. A put can only conflict with the old state of another
 //! changed row, and replaces it.
 //!
 //! Keys are compared bytewise, so two distinct keys may be equal under their column's collation. In

@@ -1,5 +1,5 @@
-//! Finds the unique indexes that only the destination has. A REPLACE would delete rows through
-//! them unnoticed: see "Unique indexes of the destination" in docs/design/applying.md.
+//! Finds the unique indexes that exist only downstream. A REPLACE would silently delete rows that
+//! collide on them: see "Unique indexes of the destination" in docs/design/applying.md.
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::partial_unique_indexes;

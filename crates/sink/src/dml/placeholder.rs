@@ -1,8 +1,8 @@
 //! Generates placeholder values for unique-key columns that are missing from a row.
 //!
 //! While TiDB drops a column, it writes rows without the column, and no longer checks its unique
-//! indexes. The destination still has the column and the indexes. So each row needs a distinct
-//! value in that column. The value must be deterministic, because the row may be applied twice.
+//! indexes. The downstream still has the column and the indexes, so each row needs a distinct value
+//! in that column. The value must be deterministic, because the row may be applied twice.
 
 use binlog_catalog::codec::PackedTime;
 use binlog_catalog::{Column, Row, TimeKind, Value, tp};

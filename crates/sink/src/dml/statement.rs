@@ -1,4 +1,4 @@
-//! Writes row statements in the MySQL dialect.
+//! Generates DML statements in the MySQL dialect.
 
 use std::borrow::Cow;
 
@@ -90,7 +90,7 @@ pub fn instant(value: &Value, column: &Column) -> Option<Timestamp> {
     format!("{}Z", String::from_utf8_lossy(&text)).parse().ok()
 }
 
-/// Writes a TIMESTAMP with the digits of its column, if [`Layout::writes_instants`].
+/// Renders a TIMESTAMP with its column's fractional precision, if [`Layout::writes_instants`].
 pub fn instant_sql(layout: &Layout, value: &Value, column: &Column) -> Option<String> {
     if !layout.writes_instants {
         return None;
@@ -127,8 +127,8 @@ pub fn insert_row(verb: &str, layout: &Layout, row: &Row) -> String {
     sql
 }
 
-/// Returns a time as the server prints it in this column, which may have got more digits since the
-/// value was written.
+/// Returns a time as the server prints it for this column, whose fractional precision may have
+/// increased since the value was written.
 pub fn time_text(value: &Value, column: &Column) -> String {
     let mut value = value.clone();
     if let Value::Time { fsp, .. } | Value::Duration { fsp, .. } = &mut value {

@@ -1,8 +1,9 @@
-//! Sets a table aside if the destination refuses one of its changes. docs/design/setting-aside.md
-//! explains the method.
+//! Quarantines ("sets aside") a table when the downstream rejects one of its changes. See
+//! docs/design/setting-aside.md.
 //!
-//! **Invariant:** the doubt is saved before the refused change counts as done. So no checkpoint,
-//! intent or row progress passes a row that was left out, unless a later run knows of it.
+//! **Invariant:** the suspect flag is saved before the rejected change counts as done. No
+//! checkpoint, intent or row progress can therefore pass an omitted row without a later run knowing
+//! about it.
 
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
 use binlog_database::error_class::server_code;
@@ -13,25 +14,26 @@ use crate::Error;
 use crate::refusal::{is_missing_table, refuses_conversion, refuses_recovery};
 
 impl Doubts {
-    /// Whether the rows of this table are left out.
+    /// Whether this table is quarantined, so that its rows are not applied.
     pub fn is_set_aside(&self, database: &str, table: &str) -> bool {
         lock(&self.0.list).is_set_aside(database, table)
     }
 
-    /// Whether the rows of any table are left out.
+    /// Whether any table is quarantined.
     pub fn has_tables_aside(&self) -> bool {
         lock(&self.0.list).has_tables_aside()
     }
 
-    /// Lets a table get its rows again, after a copy has made it equal to the source at `position`.
-    /// The sink must be idle, with its checkpoint at `position`.
+    /// Ends a table's quarantine, after a table copy has made it consistent with the upstream at
+    /// `position`. The sink must be idle, with its checkpoint at `position`.
     pub fn take_back(&self, database: &str, table: &str, position: CommitTs) {
         if let Some(doubt) = lock(&self.0.list).take_back(database, table, position) {
             tracing::info!(table = doubt.name(), %position, "a table is no longer set aside");
         }
     }
 
-    /// Gives up a table that is set aside, because its name is no longer replicated at `position`.
+    /// Flags a quarantined table as left behind, because its name is no longer replicated at
+    /// `position`.
     pub fn leave_behind(&self, database: &str, table: &str, position: CommitTs) {
         let mut list = lock(&self.0.list);
         if let Some(mut doubt) = list.take_back(database, table, position) {

@@ -1,7 +1,6 @@
-//! Keeps doubts with their tables through renames, drops and recoveries. Does no I/O.
+//! Tracks suspect flags across table renames, drops and recoveries. Does no I/O.
 //!
-//! After a crash, some DDLs are replayed. So each entry records the last DDL that was applied to
-//! it.
+//! Some DDLs are replayed after a crash, so each entry records the last DDL that was applied to it.
 
 mod aside;
 

@@ -1,12 +1,13 @@
-//! The tables of a destination that may differ from the source.
+//! Tracks *suspect* tables: downstream tables that may be inconsistent with the upstream. The code
+//! calls a suspect flag a *doubt*, which is unrelated to in-doubt two-phase commits.
 //!
-//! [`Doubts`] is the handle that a sink, its connections and its caller share. `list` holds the
-//! doubts, and follows their tables through DDLs. `store` saves the list beside the checkpoint.
-//! `aside` stops the rows of a table whose change the destination refuses, if the `policy` allows.
-//! `taken_names` deals with a DDL whose new table, column or index the destination has already.
+//! [`Doubts`] is the handle shared by a sink, its connections and its caller. `list` holds the
+//! flags and tracks their tables across DDLs, and `store` persists the list next to the checkpoint.
+//! `aside` quarantines a table whose change the downstream rejects, if the `policy` allows it.
+//! `taken_names` handles a DDL whose new table, column or index already exists downstream.
 //!
-//! **Invariant:** a doubt is saved before a checkpoint or an intent lets a later run pass its
-//! cause.
+//! **Invariant:** a flag is saved before any checkpoint or intent that would let a later run skip
+//! past its cause.
 
 mod aside;
 mod list;
@@ -32,7 +33,7 @@ use crate::{Error, ErrorLocation, SinkOptions};
 
 pub(crate) use self::store::Place;
 
-/// The tables in doubt. Clones share them.
+/// The set of suspect tables and their flags. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct Doubts(Arc<Shared>);
 
@@ -148,8 +149,8 @@ impl Doubts {
         }
     }
 
-    /// Returns the tables in which a DELETE above `after` has found no row since the last call, as
-    /// database and table.
+    /// Returns, as (database, table), the tables in which a DELETE with a commit_ts above `after`
+    /// has matched no row since the last call. This does not flag them as suspect.
     pub fn take_suspects(&self, after: CommitTs) -> Vec<(String, String)> {
         let suspects = std::mem::take(&mut *lock(&self.0.suspects));
         suspects
@@ -217,10 +218,11 @@ impl Doubts {
         Ok(())
     }
 
-    /// Reads the doubts that another sink has saved with its checkpoint. The result is never saved.
+    /// Reads the flags that another sink has saved with its checkpoint. The result is never
+    /// persisted.
     ///
     /// # Errors
-    /// If the destination cannot be read.
+    /// If the downstream cannot be read.
     pub async fn of_checkpoint(
         destination: &Destination,
         schema: &str,
@@ -231,10 +233,10 @@ impl Doubts {
         Ok(Doubts(Arc::new(Shared { list: Mutex::new(list), ..Shared::default() })))
     }
 
-    /// Saves the doubts, if they have changed.
+    /// Persists the flags if they have changed.
     ///
     /// # Errors
-    /// If the destination or the file cannot be written.
+    /// If the downstream or the file cannot be written.
     pub async fn save(&self) -> Result<(), Error> {
         let Some((place, saved)) = &mut *self.0.saved.lock().await else { return Ok(()) };
         let list = {
@@ -249,15 +251,17 @@ impl Doubts {
         Ok(())
     }
 
-    /// Adds a doubt. A table keeps only the earliest one of each cause.
+    /// Flags a table as suspect. A table keeps only the earliest flag for each cause.
     pub fn add(&self, doubt: Doubt) {
         lock(&self.0.list).add(doubt);
     }
 
-    /// Tells a sink for files that the cause of `doubt`, a gap or an import, lasts `through` this
-    /// commit_ts. The list cannot tell it, because it keeps only the first doubt of each cause.
+    /// Tells a file sink that the cause of `doubt`, a gap or an import, extends `through` this
+    /// commit_ts. The list cannot provide this, because it keeps only the first flag for each
+    /// cause.
     ///
-    /// A period is not saved. After a restart, add those again that may not be in the files.
+    /// Periods are not persisted. After a restart, add any that may not have reached the files
+    /// again.
     pub fn add_period(&self, doubt: Doubt, through: CommitTs) {
         lock(&self.0.periods).push((doubt, through));
     }
@@ -271,34 +275,35 @@ impl Doubts {
         self.add(Doubt::new((&location.schema, table), location.commit_ts, cause, reason));
     }
 
-    /// Follows a DDL that is applied: doubts move with their tables, and end with them.
+    /// Updates the flags for an applied DDL: they move with renamed tables, and end with dropped
+    /// ones.
     pub fn follow(&self, ddl: &Ddl) {
         lock(&self.0.list).follow(ddl);
     }
 
-    /// The doubts about the tables that exist, by name.
+    /// The flags of existing tables, sorted by name.
     pub fn list(&self) -> Vec<Doubt> {
         lock(&self.0.list).current()
     }
 
-    /// The doubts that concern one table, also the doubts that do not name it.
+    /// The flags that apply to one table, including wildcard flags.
     pub fn about(&self, database: &str, table: &str) -> Vec<Doubt> {
         lock(&self.0.list).about(database, table)
     }
 
-    /// Whether the source may have rows of this table in the wrong partition.
+    /// Whether this table may have rows in the wrong partition upstream.
     pub fn may_have_misplaced_rows(&self, database: &str, table: &str) -> bool {
         lock(&self.0.list).has_misplaced_rows(database, table)
     }
 
-    /// Ends the doubts about a table, named as [`Doubt::name`] does. Returns whether there was one.
-    /// A table that is set aside stays so until [`Doubts::take_back`].
+    /// Clears the flags of a table, whose name is in the format of [`Doubt::name`]. Returns whether
+    /// it had any. A quarantined table remains quarantined until [`Doubts::take_back`].
     pub fn trust(&self, name: &str) -> bool {
         lock(&self.0.list).remove(name, |_| true)
     }
 
-    /// Ends the doubts for which `ends` is true, after a table was found equal to the source at
-    /// `position`. Does nothing if the table has got a doubt after `position`, in any run.
+    /// Clears the flags for which `ends` is true, after a table was found to be consistent with the
+    /// upstream at `position`. Does nothing if any run has flagged the table after `position`.
     pub fn settle(&self, name: &str, position: CommitTs, ends: impl Fn(&Doubt) -> bool) {
         let mut list = lock(&self.0.list);
         if !list.has_doubt_after(name, position) {
@@ -306,7 +311,8 @@ impl Doubts {
         }
     }
 
-    /// Notes that the destination lacks a view, a sequence or a default. No rows depend on these.
+    /// Records that a view, a sequence or a default was not created downstream. No rows depend on
+    /// these.
     pub fn add_omission(&self, text: String) {
         lock(&self.0.omissions).insert(text);
     }

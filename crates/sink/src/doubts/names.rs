@@ -1,4 +1,4 @@
-//! Finds which names of tables a DDL takes, keeps and frees.
+//! Determines which table names a DDL claims, keeps and releases.
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableRef};

@@ -1,4 +1,4 @@
-//! Which tables a sink may set aside.
+//! Decides which tables a sink may quarantine.
 
 use std::sync::Arc;
 

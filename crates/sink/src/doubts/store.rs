@@ -1,5 +1,5 @@
-//! Saves the list of doubts as one JSON text, beside the checkpoint. A destination without doubts
-//! has no such table or file.
+//! Persists the suspect flags as a single JSON document next to the checkpoint. A downstream
+//! without flags has no such table or file.
 
 use std::path::PathBuf;
 

@@ -1,7 +1,8 @@
-//! Deals with a DDL that needs a name which is taken in the destination.
+//! Handles a DDL that needs a name which is already in use downstream.
 //!
-//! If an [outdated](DoubtCause::Outdated) table has the name, it makes way. If an earlier run may
-//! have applied the DDL, all is well. Otherwise the DDL's tables are in doubt.
+//! If the name belongs to an [outdated](DoubtCause::Outdated) table, that table is renamed out of
+//! the way. If an earlier run may have applied the DDL, the conflict is harmless. Otherwise the
+//! DDL's tables are flagged as suspect.
 
 use std::sync::Arc;
 

@@ -1,10 +1,12 @@
-//! Writes to MySQL, MariaDB and TiDB.
+//! The backend for MySQL, MariaDB and TiDB.
 //!
-//! `sink` plans jobs from events, and `work` builds and runs their statements. `session` knows the
-//! server and its table definitions. `tables` saves what a restart needs. `unfinished` keeps events
-//! until they are durable, so that `reapply` can retry them if a column disappears.
+//! `sink` plans jobs from events, and `work` builds and runs their statements. `session` tracks the
+//! server's properties and table definitions. `tables` persists the state needed for a restart.
+//! `unfinished` retains events until they are durable, so that `reapply` can replay them if a
+//! column disappears.
 //!
-//! `rows` plans the row changes for `sink`, and `whole` joins them if transactions must stay whole.
+//! `rows` plans the row changes for `sink`, and `whole` combines them when transaction atomicity
+//! must be preserved.
 
 mod reapply;
 mod rows;

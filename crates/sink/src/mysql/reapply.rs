@@ -1,7 +1,7 @@
-//! Recovers when somebody drops a column in the destination while the sink is running.
+//! Recovers when a column is dropped downstream while the sink is running.
 //!
-//! The statements for this column fail. The sink then reads the table definitions again, and
-//! repeats all events that are not durable yet, as after a crash. This needs
+//! Statements that use the column fail. The sink then reloads the table definitions and replays all
+//! events that are not yet durable, as it would after a crash. This requires
 //! [`SinkOptions::skip_missing_columns`](crate::SinkOptions::skip_missing_columns).
 
 use crate::Error;

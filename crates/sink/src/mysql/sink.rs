@@ -1,4 +1,4 @@
-//! Applies events to a MySQL, MariaDB or TiDB server: plans jobs, and gives them to several
+//! Applies events to a MySQL, MariaDB or TiDB server: plans jobs, and dispatches them to several
 //! connections.
 
 use std::collections::HashMap;

@@ -1,4 +1,4 @@
-//! Keeps submitted events until they are durable, because the sink may have to repeat them.
+//! Retains submitted events until they are durable, because the sink may have to replay them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! Plans jobs so that the destination only has states that the source had. docs/design/applying.md
-//! has the method.
+//! Plans jobs that preserve transaction atomicity, so that the downstream only passes through
+//! states that existed upstream. See docs/design/applying.md.
 //!
-//! **Invariant:** all rows of a commit_ts commit together, and with their position.
+//! **Invariant:** all rows of a commit_ts commit atomically, together with their position.
 
 use std::mem::take;
 

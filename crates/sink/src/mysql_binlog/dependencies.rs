@@ -1,10 +1,11 @@
-//! Finds the last earlier transaction that a replica must commit before it begins a transaction.
+//! Computes the dependencies for parallel replication: the last earlier transaction that a replica
+//! must commit before it starts a given one.
 //!
 //! Two transactions conflict if their rows share a [conflict key](crate::dml::conflict), before or
 //! after a change. A row without such keys conflicts with all rows of its table.
 //!
-//! **Invariant:** whatever is unknown, forgotten or equal by chance adds a dependency, and never
-//! removes one.
+//! **Invariant:** the tracking is conservative. Unknown or evicted keys and hash collisions can add
+//! a dependency, but never remove one.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};

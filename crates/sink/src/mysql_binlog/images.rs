@@ -1,7 +1,8 @@
-//! Completes row images, because most clients stop at a row that lacks a column.
+//! Fills in incomplete row images, because most clients fail on a row with a missing column.
 //!
 //! TiDB logs no value for a virtual column, and sometimes none for a column that a DDL is dropping
-//! or adding. A made-up value harms a MySQL replica only if it searches the row by that value.
+//! or adding. A synthesized value harms a MySQL replica only if the replica uses it to look up the
+//! row.
 
 use std::borrow::Cow;
 

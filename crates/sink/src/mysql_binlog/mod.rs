@@ -1,12 +1,12 @@
-//! Writes events as MySQL's binlog. docs/design/mysql-binlog.md explains the numbering.
+//! Writes events as a MySQL binlog. docs/design/mysql-binlog.md explains the numbering.
 //!
 //! This file turns each transaction, and each statement of a DDL, into a *group*: the events of one
 //! GTID. `rows` encodes the row events, with the definitions in `tables` and the rows that `images`
-//! completes. `dependencies` tells which transactions a replica may apply in parallel. `state`
+//! completes. `dependencies` determines which transactions a replica may apply in parallel. `state`
 //! saves the checkpoint and everything that determines the GTIDs. `binlog_formats::mysql_binlog`
 //! writes the files, and readers follow them through a [`Tail`].
 //!
-//! **Invariant:** readers learn only of groups that are durable.
+//! **Invariant:** only durable groups are visible to readers.
 
 mod dependencies;
 mod images;
@@ -50,21 +50,21 @@ use crate::warn_once::WarnOnce;
 pub struct Options {
     /// The inputs of the server UUID.
     pub identity: Identity,
-    /// The GTID numbering that the operator asks for. With `None`, an existing directory keeps its
-    /// numbering, and a new one gets the newest.
+    /// The GTID numbering requested by the operator. With `None`, an existing directory keeps its
+    /// numbering, and a new one uses the latest.
     pub numbering: Option<Numbering>,
     /// The dialect of the DDL statements and column types.
     pub definitions: Definitions,
-    /// Whether the tables have their virtual columns. This changes the GTIDs, so `identity` must
-    /// name it.
+    /// Whether tables include their virtual columns. This affects the GTIDs, so it must be part of
+    /// `identity`.
     pub virtual_columns: VirtualColumns,
-    /// Whether a row gets a value for each column even if a replica then cannot find it.
+    /// Whether rows get a value for every column, even if a replica then cannot find the row.
     pub full_images: bool,
     /// Which dropped tables the replicas keep.
     pub recycle_bin: RecycleBin,
     /// The number of the first file in a new directory.
     pub first_file: u64,
-    /// The next file begins when one has this size.
+    /// The size at which a file is rotated.
     pub max_file_bytes: u64,
     /// Up to this commit_ts, characters that a column cannot hold are replaced. Later ones are an
     /// error.
@@ -84,10 +84,11 @@ pub struct Tail {
     pub numbering: Option<Numbering>,
     /// The end of the last group.
     pub end: Point,
-    /// The latest point at which a client can take a snapshot: the groups before it are exactly the
-    /// transactions up to its commit_ts.
+    /// The latest point at which a client can take a consistent snapshot: the groups before it are
+    /// exactly the transactions up to its commit_ts.
     pub moment: Option<Point>,
-    /// Why no group can follow until an operator decides, for example at a table in doubt.
+    /// Why the binlog is halted until an operator intervenes, for example because of a suspect
+    /// table.
     pub halt: Option<String>,
 }
 

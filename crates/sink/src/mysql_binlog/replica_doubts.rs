@@ -1,4 +1,5 @@
-//! The DDLs after which a replica may have other rows than TiDB, although the binlog is complete.
+//! Detects DDLs that may leave a replica inconsistent with TiDB, even though the binlog is
+//! complete.
 
 use binlog_catalog::{Ddl, doubt_about};
 use binlog_database::DbKind;
@@ -8,8 +9,8 @@ use crate::ddl::conversion_doubts::conversion_doubts;
 use crate::ddl::dialect::Dialect;
 use crate::ddl::doubts::UncheckedExchange;
 
-/// Returns the doubts about the replicas that run `ddl`. Unlike a destination, they cannot be asked
-/// whether an exchange has really misplaced rows.
+/// Returns the suspect flags for replicas that execute `ddl`. Unlike a downstream database,
+/// replicas cannot be queried to see whether a partition exchange has actually misplaced rows.
 pub fn doubts_about_replicas(ddl: &Ddl) -> Vec<Doubt> {
     let mut doubts = conversion_doubts(ddl, DbKind::MySql);
     let dialect = Dialect::new(DbKind::MySql, Default::default());

@@ -1,5 +1,5 @@
-//! The state file `tidb-bin.json`, beside the binlog files. It has their checkpoint, and everything
-//! that determines their GTIDs.
+//! The state file `tidb-bin.json`, stored next to the binlog files. It holds their checkpoint and
+//! everything that determines their GTIDs.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -26,7 +26,7 @@ pub struct Identity {
     pub start: CommitTs,
     /// Whether the pumps capture changes from TiKV. `None` if no pump is registered.
     pub captures: Option<bool>,
-    /// The cluster, and the settings that select and name the tables.
+    /// The cluster, and the configuration that selects and routes the tables.
     pub settings: String,
 }
 
@@ -56,7 +56,7 @@ pub(super) struct State {
     pub(super) ddl: DdlState,
 }
 
-/// The numbering of a directory. `None`: it has no state, or one that its sink will refuse.
+/// The numbering of a directory. `None`: it has no state file, or one that its sink will reject.
 pub fn saved_numbering(dir: &Path) -> Option<Numbering> {
     let bytes = std::fs::read(dir.join(FILE_NAME)).ok()?;
     Some(State::parse(&bytes).ok()?.numbering())

@@ -1,4 +1,5 @@
-//! Keeps what the rows of a table need from its definition: the table map, and a replica's keys.
+//! Caches what row events need from a table's definition: the table map, and the keys that a
+//! replica has.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};

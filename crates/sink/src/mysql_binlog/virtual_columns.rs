@@ -1,4 +1,4 @@
-//! Takes virtual columns out of tables, for the clients that cannot do without their values.
+//! Hides virtual columns from clients that require a value for every column.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use crate::sql::generated::with_inputs;
 /// Whether clients see virtual generated columns. TiDB logs no values for them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum VirtualColumns {
-    /// Tables have them. Rows have NULL there, and a MySQL replica computes the values.
+    /// Tables include them. Their values are NULL in row events, and a MySQL replica computes them.
     #[default]
     Shown,
-    /// Tables have neither them nor their indexes.
+    /// The columns and their indexes are omitted.
     Hidden,
 }
 
@@ -21,7 +21,8 @@ pub(super) fn is_virtual(column: &Column) -> bool {
 }
 
 impl VirtualColumns {
-    /// Returns the table as clients see it. Each column keeps its position, so rows fit both.
+    /// Returns the table as clients see it. Each column keeps its position, so the same rows fit
+    /// both definitions.
     pub fn apply(self, table: &TableRef) -> TableRef {
         let source = &table.table;
         let mut served = table.clone();

@@ -1,4 +1,5 @@
-//! Adds the doubts that follow from the stream, before the destination sees its events.
+//! Adds the suspect flags that can be derived from the stream itself, before its events are applied
+//! downstream.
 
 use binlog_catalog::{Ddl, Event, Remarks, TableRef, doubt_about};
 use binlog_types::DoubtCause;
@@ -10,8 +11,8 @@ use crate::ddl::doubts::{UncheckedExchange, unknown_rows};
 use crate::{Error, position};
 
 impl Sink {
-    /// Adds the doubts and sequence values that records carry besides their events. Call this
-    /// before a checkpoint passes these records.
+    /// Adds the suspect flags and sequence values that records carry in addition to their events.
+    /// Call this before the checkpoint passes those records.
     pub fn add_remarks(&mut self, remarks: Remarks) {
         if self.starts_afresh {
             self.doubts.inherit(remarks.jobs_across_start);

@@ -1,9 +1,9 @@
-//! Finds many rows of a keyless table in one pass over it.
+//! Finds many rows of a keyless table in a single table scan.
 //!
 //! The server computes a *fingerprint* of each row, and looks it up in a list. The fingerprint
-//! begins with a *hash*: 128 bits of the SHA-256 of the values that all servers print alike. Floats
-//! and JSON follow, and the server prints them on both sides of the comparison. If a fingerprint
-//! finds nothing, the caller searches for the row by its values.
+//! begins with a *hash*: 128 bits of the SHA-256 of the values that all servers print identically.
+//! Floats and JSON follow, and the server prints them on both sides of the comparison. If a
+//! fingerprint matches nothing, the caller searches for the row by its values.
 
 use std::collections::HashMap;
 
@@ -20,7 +20,7 @@ use crate::dml::statement::{self, time_text};
 /// For fewer rows, a search for each one is cheaper than a hash of every row in the table.
 const MIN_ROWS: usize = 4;
 
-/// The fingerprints of some rows of one table. Methods name a row by its index.
+/// The fingerprints of a set of rows from one table. Methods identify a row by its index.
 #[derive(Debug)]
 pub struct Fingerprints {
     table: String,
@@ -42,7 +42,7 @@ struct Fingerprint {
 impl Fingerprints {
     /// The length of a hash, in hexadecimal digits.
     pub const HASH_DIGITS: usize = 32;
-    /// The most rows to search for at once. Their statement has about 700 KB.
+    /// The maximum number of rows per search. The resulting statement is about 700 KB.
     pub const MAX_ROWS: usize = 20_000;
 
     /// Computes the fingerprints of `rows`. Returns `None` for SQLite, for too few rows, or if no
@@ -100,7 +100,7 @@ impl Fingerprints {
         &self.of_table.hash
     }
 
-    /// Lets the statements read only the rows with these values of TiDB's hidden key.
+    /// Restricts the statements to the rows with these values of TiDB's hidden row ID.
     pub fn limit_to(&mut self, row_ids: &[i64]) {
         let ids: Vec<String> = row_ids.iter().map(i64::to_string).collect();
         self.scope = format!("_tidb_rowid IN ({}) AND ", ids.join(","));

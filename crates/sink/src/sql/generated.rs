@@ -1,4 +1,5 @@
-//! Tells what generated columns depend on, and writes their expressions for the values of a row.
+//! Resolves the dependencies of generated columns, and renders their expressions for the values of
+//! a given row.
 
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Row, Table, Value, tp};
@@ -29,8 +30,8 @@ pub fn depends_on_zone(table: &Table, column: &Column) -> bool {
     column.is_generated() && with_inputs(table, column).iter().any(|c| c.ty.tp == tp::TIMESTAMP)
 }
 
-/// Corrects a row that is a mix of `images`. Each of its [`zoned_columns`] gets the value of the
-/// first image with the same inputs, or else none.
+/// Corrects a row that was merged from several `images`. Each of its [`zoned_columns`] takes the
+/// value from the first image with the same inputs, or is left without a value.
 pub fn refresh_zoned_values(table: &Table, row: &mut Row, images: &[&Row]) {
     for column in zoned_columns(table) {
         let mut inputs = with_inputs(table, column);
@@ -44,7 +45,7 @@ pub fn refresh_zoned_values(table: &Table, row: &mut Row, images: &[&Row]) {
     }
 }
 
-/// A column, and the columns from which it is computed, also through other ones.
+/// A column, and the columns from which it is computed, directly or transitively.
 pub fn with_inputs<'a>(table: &'a Table, column: &'a Column) -> Vec<&'a Column> {
     let inputs = tokens(&column.generated_expr).filter_map(|token| input(table, column, &token));
     inputs.flat_map(|input| with_inputs(table, input)).chain([column]).collect()

@@ -1,9 +1,9 @@
-//! Writes and finds JSON values, with the types inside them.
+//! Generates SQL that writes and matches JSON values, preserving the types inside them.
 //!
-//! JSON text cannot express types such as dates. So the sink inserts such values with
+//! JSON text cannot express types such as dates, so the sink inserts such values with
 //! `JSON_REPLACE`, and likewise the [doubles that MySQL may misread](super::json_doubles). MariaDB
-//! has no JSON type, and gets only the text. A portable script hides the JSON functions from MariaDB
-//! in `/*!50700 … */`.
+//! has no JSON type, and gets only the text. A portable script hides the JSON functions from
+//! MariaDB in `/*!50700 … */`.
 
 use std::fmt::Write as _;
 
@@ -88,8 +88,8 @@ fn arguments(parts: impl IntoIterator<Item = ExactPart>, quote: fn(&str) -> Stri
     arguments
 }
 
-/// Wraps the expression `sql`, whose value is the JSON `text`, so that each MySQL stores its doubles
-/// exactly. `None`: it does so anyway.
+/// Wraps the expression `sql`, whose value is the JSON `text`, so that every MySQL version stores
+/// its doubles exactly. `None`: no wrapping is needed.
 pub fn with_exact_doubles(sql: &str, text: &str) -> Option<String> {
     let arguments = arguments(exact_parts(text), literal::text);
     (!arguments.is_empty()).then(|| format!("JSON_REPLACE({sql}{arguments})"))
@@ -107,7 +107,7 @@ fn hidden_types(layout: &Layout, json: &JsonBinary) -> Vec<JsonScalar> {
     json.scalars(|ty| !matches!(ty, ScalarType::Integer | ScalarType::WholeDouble))
 }
 
-/// Whether the server gets all types and values right from the JSON text alone.
+/// Whether the JSON text alone conveys all types and values to the server exactly.
 pub fn is_plain(layout: &Layout, json: &JsonBinary) -> bool {
     hidden_types(layout, json).is_empty()
         && !has_inexact_text(layout, json)
@@ -119,7 +119,7 @@ fn hex_text(text: &str) -> String {
     format!("CONVERT({} USING utf8mb4)", literal::hex(text.as_bytes()))
 }
 
-/// Writes the position in `types`, from 1, of the `JSON_TYPE` at `path` in the column `name`. It is
+/// Writes the 1-based position in `types` of the `JSON_TYPE` at `path` in the column `name`. It is
 /// 0 for another type, and NULL if the path does not exist. Each line of `path` applies to the
 /// result of the one before.
 ///
@@ -209,8 +209,9 @@ pub(crate) fn printed_value(layout: &Layout, text: &str) -> String {
     replaced(layout, literal::text(text), &double_replacements(layout, text))
 }
 
-/// Writes the condition that the column `name` has this value. A row that came from a dump has lost
-/// the types inside its JSON, and matches, too. So does a row whose doubles MySQL has misread.
+/// Generates the condition that the column `name` has this value. It also matches a row that was
+/// loaded from a dump and has lost the types inside its JSON, and a row whose doubles MySQL has
+/// parsed inexactly.
 pub fn condition(layout: &Layout, name: &str, json: &JsonBinary) -> String {
     let text = text_of(layout, json);
     let written = |replacements: &str| operand(layout, json, &text, replacements);

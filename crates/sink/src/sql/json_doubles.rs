@@ -1,7 +1,8 @@
-//! Finds the doubles in a JSON text that MySQL 8.0 and 8.4 may read as other numbers.
+//! Finds the doubles in a JSON text that MySQL 8.0 and 8.4 may parse inexactly.
 //!
-//! Their JSON parser computes the digits as a double, and then scales it by a power of ten. That is
-//! exact only if both numbers are: up to 2^53, and up to 10^22. An SQL literal is always exact.
+//! Their JSON parser accumulates the digits in a double, and then scales it by a power of ten. The
+//! result is exact only if both factors are exactly representable: up to 2^53 and 10^22,
+//! respectively. A SQL literal is always parsed exactly.
 
 use std::fmt::Write as _;
 

@@ -22,13 +22,13 @@ pub(crate) struct TableDifferences {
     pub(crate) own_indexes: Vec<UniqueIndex>,
 }
 
-/// How to write and find the rows of a table in the destination.
+/// How to write and look up the rows of a downstream table.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Layout {
-    /// The table under its name in the destination.
+    /// The table, under its downstream name.
     pub table: TableRef,
-    /// Positions of the columns that the sink writes: visible, and present but not generated in the
-    /// destination.
+    /// Positions of the columns that the sink writes: visible, and present but not generated
+    /// downstream.
     pub written_columns: Vec<usize>,
     /// See [`TableDifferences::has_extra_columns`].
     pub(crate) has_extra_columns: bool,
@@ -50,7 +50,7 @@ pub struct Layout {
 }
 
 impl Layout {
-    /// Creates the layout for a destination that has the same columns. The default kind is MariaDB.
+    /// Creates the layout for a downstream that has the same columns. The default kind is MariaDB.
     pub fn new(table: &TableRef) -> Self {
         Self::for_destination(table, &TableDifferences::default())
     }

@@ -1,7 +1,7 @@
 //! Writes names, values and row changes as SQL text.
 //!
-//! `layout` says which columns of a table are written, and which identify a row. `pattern` and
-//! `fingerprints` write conditions that find rows, with `json` for JSON values. `generated`
+//! `layout` determines which columns of a table are written, and which identify a row. `pattern`
+//! and `fingerprints` write conditions that find rows, with `json` for JSON values. `generated`
 //! computes generated columns. `render` writes events as a script.
 
 pub(crate) mod fingerprints;

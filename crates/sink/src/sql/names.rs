@@ -1,4 +1,4 @@
-//! The name of a table, as the key of maps and quoted for statements.
+//! Table names, as map keys and quoted for SQL.
 
 use std::sync::Arc;
 

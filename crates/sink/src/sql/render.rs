@@ -16,7 +16,7 @@ use crate::warn_once::WarnOnce;
 
 /// Session settings that this crate's SQL text needs. Write them at the start of a script.
 ///
-/// Some settings exist in only one kind of server, and the others refuse them. The stock clients
+/// Some settings exist in only one kind of server, and the others reject them. The stock clients
 /// strip server-specific comments, so the script detects the server by its version. The comments
 /// remain for a TiDB that hides its name.
 pub const SESSION_SQL: &str = "SET NAMES utf8mb4;\nSET time_zone = '+00:00';\n\

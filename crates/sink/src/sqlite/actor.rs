@@ -1,5 +1,4 @@
-//! Runs a SQLite sink in a task of its own, so that the caller can prepare the next events
-//! meanwhile.
+//! Runs a SQLite sink in its own task, so that the caller can prepare the next events concurrently.
 
 use binlog_catalog::Event;
 use binlog_types::TableId;

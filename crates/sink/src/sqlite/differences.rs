@@ -1,5 +1,5 @@
-//! Reads how the tables of a SQLite file differ from the source's: the columns and unique indexes
-//! that the user has added, and the definition of a table that the user has created.
+//! Reads how the tables of a SQLite file differ from the upstream tables: user-added columns and
+//! unique indexes, and the definitions of user-created tables.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;

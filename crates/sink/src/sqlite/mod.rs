@@ -2,9 +2,9 @@
 //!
 //! `actor` runs the `sink` in its own task. The sink applies each submission in one transaction:
 //! `rows` writes the row changes, `statements` runs the DDLs, and `state` saves the position.
-//! `copy` rebuilds a table for an ALTER TABLE, which keeps its `own_objects`. `search_index` speeds
-//! up deletes in keyless tables, and `value` converts values. `differences` finds the columns and
-//! unique indexes that a REPLACE would harm.
+//! `copy` rebuilds a table for an ALTER TABLE, preserving the user's indexes and triggers
+//! (`own_objects`). `search_index` speeds up deletes in keyless tables, and `value` converts
+//! values. `differences` finds the columns and unique indexes that a REPLACE would harm.
 
 pub(crate) mod actor;
 mod copy;

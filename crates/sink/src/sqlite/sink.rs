@@ -1,6 +1,6 @@
 //! Applies events to a SQLite file.
 //!
-//! Each call of `apply` is one transaction, which also saves the position. So each event is applied
+//! Each call of `apply` is one transaction, which also saves the position, so each event is applied
 //! exactly once, including DDL and rows of keyless tables. With `late_rows`, rows of tables with a
 //! key may be applied again. If the caller copies tables, each DDL has a transaction of its own.
 

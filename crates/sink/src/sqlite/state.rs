@@ -1,15 +1,15 @@
-//! Saves what a later run needs to continue, in tables of the file:
+//! Persists the state that a later run needs to resume, in tables of the file:
 //!
 //! - `checkpoint`: the position up to which everything is applied
 //! - `progress`: the last fully applied record after the checkpoint
 //! - `part`: how many row changes of the next record are applied, if it arrives in chunks
 //! - `applied_ddl`: the DDLs applied after the checkpoint, so that older rows of their tables are
 //!   not applied again. Used only with [`SinkOptions::late_rows`](crate::SinkOptions::late_rows)
-//! - `applied_job_1`: the jobs of those DDLs that a later run may get at another position
+//! - `applied_job_1`: the jobs of those DDLs that a later run may receive at a different position
 //!
 //! `progress` and `part` also record the checkpoint that was current when they were written. If the
-//! stored checkpoint is lower, somebody has rewound it on purpose. The sink then ignores the row,
-//! and logs a warning.
+//! stored checkpoint is lower, it was rewound deliberately, so the sink ignores the row and logs a
+//! warning.
 
 use binlog_catalog::{Ddl, TableRef};
 use binlog_database::DbKind;

@@ -1,4 +1,4 @@
-//! Converts values of the source to values of SQLite, and back.
+//! Converts between upstream values and SQLite values.
 
 use binlog_catalog::{Column, Error, Value, tp};
 use sqlx::query::Query;

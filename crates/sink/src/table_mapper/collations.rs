@@ -1,7 +1,7 @@
 //! Chooses the collations in the text of a DDL.
 //!
 //! If a statement names no collation, TiDB compares strings byte by byte. Other servers default to
-//! a case-insensitive collation, so keys that are distinct in the source could collide there.
+//! a case-insensitive collation, so keys that are distinct upstream could collide there.
 
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::internals::Verb;

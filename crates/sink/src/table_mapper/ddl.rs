@@ -1,5 +1,5 @@
-//! Runs the DDL of binlog files. The files contain the text that TiDB executed. The mapper changes
-//! the text if the destination needs another form.
+//! Runs the DDLs from binlog files. The files contain the SQL text that TiDB executed, which the
+//! mapper rewrites if the downstream requires it.
 
 use binlog_catalog::Ddl;
 use binlog_catalog::ddl::{Statement, StatementEffect, Subject, rename_tables};

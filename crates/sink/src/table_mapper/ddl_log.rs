@@ -1,5 +1,5 @@
-//! Tracks the source's table definitions for a SQLite destination, which can neither run MySQL's
-//! DDL nor store its types.
+//! Tracks the upstream table definitions for a SQLite downstream, which can neither run MySQL's DDL
+//! nor store its types.
 //!
 //! The table `ddl_log` stores the text of every DDL. Each start replays these texts to rebuild the
 //! definitions.

@@ -2,18 +2,18 @@
 
 use binlog_types::CommitTs;
 
-/// Why rows cannot be mapped, or a DDL cannot be run. The program adds what its user can do.
+/// Why rows cannot be mapped, or a DDL cannot be run. The calling program adds the remedy.
 #[derive(Debug, thiserror::Error)]
 pub enum MapperError {
-    /// The destination returned an error.
+    /// The downstream returned an error.
     #[error("the destination failed at position {position}: {source}")]
     Sink {
         /// All events up to this commit_ts are mapped.
         position: CommitTs,
-        /// Why.
+        /// The cause.
         source: crate::Error,
     },
-    /// Rows change in a table that the destination does not have.
+    /// Rows change in a table that the downstream does not have.
     #[error(
         "table {table} does not exist in the destination, but its rows change at commit_ts \
          {commit_ts}"
@@ -24,7 +24,7 @@ pub enum MapperError {
         /// The first transaction with such a row.
         commit_ts: CommitTs,
     },
-    /// Rows have columns that the destination's table does not have.
+    /// Rows have columns that the downstream table does not have.
     #[error(
         "table {table} in the destination lacks columns that a row has at commit_ts {commit_ts}: \
          {}",
@@ -38,7 +38,7 @@ pub enum MapperError {
         /// The first transaction with such a row.
         commit_ts: CommitTs,
     },
-    /// The destination cannot execute a DDL.
+    /// The downstream cannot execute a DDL.
     #[error(
         "cannot execute the DDL at commit_ts {commit_ts} in the destination: {why}; statement: \
          {statement}"

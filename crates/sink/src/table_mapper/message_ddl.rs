@@ -75,12 +75,12 @@ impl TableMapper {
         sink.save_checkpoint(checkpoint(commit_ts)).await.map_err(sink_error)
     }
 
-    /// Runs a DDL that ends the uniqueness of a key of `table`, before the source's own DDL
-    /// arrives. All earlier events must be durable.
+    /// Runs a DDL that removes a unique constraint from `table`, ahead of the upstream DDL. All
+    /// earlier events must be durable.
     ///
     /// In a SQLite file, only the key that identifies rows is unique. The table becomes keyless,
-    /// because the source may be dropping its other keys, too. [`TableMapper::describe`] shows the
-    /// key again after each DDL and each restart. The caller then repeats this call.
+    /// because the upstream may be dropping its other keys, too. [`TableMapper::describe`] shows
+    /// the key again after each DDL and each restart. The caller then repeats this call.
     pub async fn relax_key(
         &mut self,
         sink: &mut Sink,

@@ -1,12 +1,12 @@
-//! Maps rows of the Go version's binlog files, relay log and Kafka messages to the destination's
-//! tables.
+//! Maps rows from the Go implementation's binlog files, relay log and Kafka messages to the
+//! downstream tables.
 //!
 //! The files contain column names and types, but no key definitions. The mapper reads each table's
-//! keys from the destination, and caches them until the next DDL.
+//! keys from the downstream, and caches them until the next DDL.
 //!
 //! This file maps the rows. `ddl` runs the text of a DDL, after `spelling` and `collations` have
-//! adapted it to the server, or `create_table` has translated it. `message_ddl` adds the checkpoints that make this exactly-once. For
-//! SQLite, `ddl_log` supplies the table definitions.
+//! adapted it to the server, or `create_table` has translated it. `message_ddl` adds the
+//! checkpoints that make this exactly-once. For SQLite, `ddl_log` supplies the table definitions.
 
 mod collations;
 mod create_table;
@@ -47,7 +47,7 @@ struct Mapping {
     _definition: Arc<Table>,
 }
 
-/// Maps rows and DDL of binlog files to the destination's tables.
+/// Maps rows and DDL of binlog files to the downstream tables.
 #[derive(Debug)]
 pub struct TableMapper {
     session: Session,
@@ -66,7 +66,7 @@ pub struct TableMapper {
 }
 
 impl TableMapper {
-    /// Connects to the destination. `compares_bytes` means that the source ignores collations, and
+    /// Connects to the downstream. `compares_bytes` means that the upstream ignores collations, and
     /// compares strings byte by byte.
     pub async fn open(destination: &Destination, compares_bytes: bool) -> Result<Self, Error> {
         let sink_error = |source| Error::Sink { position: CommitTs::ZERO, source };
@@ -94,17 +94,18 @@ impl TableMapper {
         })
     }
 
-    /// Makes the mapper report skipped DDLs and partitions to `doubts`.
+    /// Makes the mapper report skipped DDLs and partitions as suspect flags in `doubts`.
     #[must_use]
     pub fn with_doubts(self, doubts: Doubts) -> Self {
         TableMapper { doubts, ..self }
     }
 
-    /// Makes the mapper create tables in MySQL and MariaDB as a sink does, which is what the DDL that
-    /// a sink plans expects. `has_all_sequences`: each sequence that a default names exists.
+    /// Makes the mapper create tables in MySQL and MariaDB the way a sink does, which later DDLs
+    /// planned by a sink rely on. `has_all_sequences` means that every sequence referenced by a
+    /// default exists.
     ///
-    /// By default, the mapper translates a CREATE TABLE only if the server refuses its text, because
-    /// the texts of later DDLs may name its partitions and constraints.
+    /// By default, the mapper translates a CREATE TABLE only if the server rejects its text,
+    /// because later DDL texts may refer to its partitions and constraints by name.
     #[must_use]
     pub fn translating_tables(mut self, has_all_sequences: bool) -> Self {
         self.translates_tables = true;
@@ -130,7 +131,7 @@ impl TableMapper {
         Ok(())
     }
 
-    /// Gives the rows the columns and keys that their tables have in the destination now.
+    /// Maps the rows to the columns and keys that their tables currently have downstream.
     pub async fn map_transaction(&mut self, mut txn: Transaction) -> Result<Transaction, Error> {
         // The sink identifies a record by commit_ts and start_ts, but the files have no start_ts.
         // So number the records with the same commit_ts.
@@ -188,7 +189,7 @@ impl TableMapper {
         Ok(mapping)
     }
 
-    /// Returns the destination's definition of `file_table`.
+    /// Returns the downstream definition of `file_table`.
     pub async fn describe(
         &mut self,
         file_table: &TableRef,

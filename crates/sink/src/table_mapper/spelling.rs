@@ -1,5 +1,5 @@
-//! Spells the names in a DDL as the destination does. TiDB ignores their case, but MySQL and
-//! MariaDB on Linux do not.
+//! Rewrites the identifiers in a DDL to the letter case used downstream. They are case-insensitive
+//! in TiDB, but not in MySQL and MariaDB on Linux.
 
 use binlog_catalog::ddl::{Statement, Subject, rename_databases};
 use binlog_catalog::internals::{SqlName as _, Verb};

@@ -100,8 +100,8 @@ pub(crate) fn partition_clause(table: &Table) -> Option<String> {
     partition_clause_with(table, |_| String::new())
 }
 
-/// Writes ` PARTITION BY …`. `options` gets the position of a partition, and returns what follows
-/// its values.
+/// Generates ` PARTITION BY …`. `options` receives the position of a partition, and returns the
+/// text that follows its values.
 pub fn partition_clause_with(table: &Table, options: impl Fn(usize) -> String) -> Option<String> {
     if !table.partitioned {
         return None;

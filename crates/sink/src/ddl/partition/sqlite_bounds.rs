@@ -1,5 +1,6 @@
-//! Writes the bounds of partitions as SQLite stores these values. TiDB keeps them as MySQL's
-//! literals, but SQLite knows no escapes, and does not convert a text to bytes or to a time.
+//! Renders partition bounds in the form in which SQLite stores such values. TiDB keeps them as
+//! MySQL literals, but SQLite has no backslash escapes, and does not convert strings to binary or
+//! temporal values.
 
 use binlog_catalog::ddl::unquoted_text;
 use binlog_catalog::{Column, Table, tp};

@@ -1,7 +1,7 @@
-//! The entries of tables that are set aside or left behind.
+//! The list entries of quarantined and left-behind tables.
 //!
-//! They decide whether the next row of a name is written. So they follow a DDL as soon as it has
-//! run, while other entries wait until all earlier events are durable.
+//! These entries decide whether the next row for a table name is written, so they are updated as
+//! soon as a DDL has run. Other entries are updated only once all earlier events are durable.
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef};

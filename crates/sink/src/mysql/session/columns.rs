@@ -1,9 +1,9 @@
-//! Tracks which columns the destination's tables have. These may differ from the source's columns.
+//! Tracks the columns of the downstream tables, which may differ from the upstream columns.
 //!
-//! The sink reads the columns of each table once. Afterwards, it computes how each DDL changes
-//! them, because reading them would have to wait for the DDL. It reads a table again if it does not
-//! know the result of a DDL: the DDL was skipped, an earlier run may have applied it, or it dropped
-//! a database.
+//! The sink reads each table's columns once. From then on it computes the effect of each DDL on
+//! them, because rereading them would have to wait for the DDL. It rereads a table only if the
+//! result of a DDL is unknown: the DDL was skipped, an earlier run may have applied it, or it
+//! dropped a database.
 
 use std::collections::HashMap;
 use std::sync::Arc;

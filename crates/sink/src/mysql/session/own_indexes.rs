@@ -1,4 +1,4 @@
-//! Reads the unique indexes that a table has only in the destination.
+//! Reads a table's downstream-only unique indexes.
 
 use std::time::Duration;
 

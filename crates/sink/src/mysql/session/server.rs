@@ -1,4 +1,4 @@
-//! Reads the properties of the destination's server: its kind, collations and limits.
+//! Reads the properties of the downstream server: its kind, collations and limits.
 
 use std::collections::HashSet;
 

@@ -1,4 +1,4 @@
-//! A connection that can put tables in doubt.
+//! A connection that can flag tables as suspect.
 
 use std::ops::{Deref, DerefMut};
 

@@ -1,4 +1,4 @@
-//! Checks whether a column of the destination can store all values of the source's column.
+//! Checks whether a downstream column can store every value of the upstream column.
 
 use binlog_catalog::{Column, tp};
 use binlog_database::describe::{type_arguments, type_code};

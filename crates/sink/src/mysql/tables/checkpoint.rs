@@ -1,9 +1,8 @@
-//! Reads and writes the checkpoint table, in the format of the Go version of TiDB Binlog (the
-//! *original*).
+//! Reads and writes the checkpoint table, in the format of the Go implementation.
 //!
-//! If two drainers of the same cluster use one checkpoint table by mistake, each would continue
-//! from the other's checkpoint. So the sink overwrites the checkpoint only if it is unchanged since
-//! the sink last read or wrote it. Otherwise, the sink stops with an error.
+//! If two drainers of the same cluster use one checkpoint table by mistake, each would resume from
+//! the other's checkpoint. The sink therefore overwrites the checkpoint only if it is unchanged
+//! since the sink last read or wrote it. Otherwise, the sink stops with an error.
 //!
 //! The table `checkpoint_history` has earlier checkpoints and two special rows: [`ID_SLOT`] and
 //! [`LAST_SAVED_SLOT`].

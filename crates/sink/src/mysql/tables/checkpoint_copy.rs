@@ -1,7 +1,8 @@
-//! Keeps a copy of the checkpoint in the destination, if the checkpoint table is on another server.
+//! Keeps a copy of the checkpoint downstream when the checkpoint table is on another server.
 //!
-//! Either server can lose its last commits in a failover. The copy is lost together with the rows,
-//! so it says what the destination really has. The sink writes it before each checkpoint.
+//! Either server can lose its latest commits in a failover. The copy is lost together with the
+//! rows, so it reflects what the downstream actually contains. The sink writes it before each
+//! checkpoint.
 
 use binlog_database::literal;
 use binlog_database::names::mysql_table;

@@ -1,8 +1,8 @@
-//! Keeps the rows of an earlier sink from committing in a cluster, where nobody can end its sessions.
+//! Fences off an earlier sink in a clustered downstream, where its sessions cannot be killed.
 //!
-//! Each connection has a row with the id of its [`Writer`], and updates it in its transactions. A
-//! later sink replaces all these rows. So a transaction of the earlier one commits before that,
-//! conflicts at its COMMIT, or finds no row and is rolled back.
+//! Each connection has a row that holds the ID of its [`Writer`], and updates that row in its
+//! transactions. A new sink replaces all of these rows. A transaction of the earlier sink therefore
+//! either commits before the replacement, conflicts at COMMIT, or finds no row and is rolled back.
 
 use binlog_database::literal;
 use binlog_database::writer::Writer;

@@ -1,8 +1,8 @@
-//! Marks the sink's transactions, for two clusters that replicate to each other.
+//! Marks the sink's transactions, for bidirectional replication.
 //!
 //! The first statement of each transaction updates a row of the mark table. The drainer in the
-//! other direction sees this row change in the destination's binlogs, and skips the transaction.
-//! DDL has no mark.
+//! other direction sees this row change in the downstream binlogs, and skips the transaction. DDL
+//! has no mark.
 
 use crate::mysql::session::sink_connection::Connection;
 use crate::{Error, LoopbackMarks};

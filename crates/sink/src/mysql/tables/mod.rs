@@ -1,10 +1,9 @@
-//! The tables that the sink keeps for itself in the destination: checkpoint, progress, DDL intents,
-//! loopback marks.
+//! The sink's state tables in the downstream: checkpoint, progress, DDL intents and loopback marks.
 //!
-//! `state` loads and saves what a restart needs. It uses `checkpoint` for the checkpoint table,
-//! `checkpoint_copy` if that table is on another server, and `sink_tables` for progress and
-//! intents. `topic_row` has the arbiter's format of the checkpoint. `loopback` and `recycle_bin`
-//! are independent of the others. `fence` locks earlier runs out of a cluster.
+//! `state` loads and saves the state needed for a restart. It uses `checkpoint` for the checkpoint
+//! table, `checkpoint_copy` if that table is on another server, and `sink_tables` for progress and
+//! intents. `topic_row` implements the arbiter's checkpoint format. `loopback` and `recycle_bin`
+//! are independent of the others. `fence` fences off earlier runs in a clustered downstream.
 
 pub(crate) mod checkpoint;
 mod checkpoint_copy;

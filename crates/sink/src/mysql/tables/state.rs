@@ -1,13 +1,13 @@
-//! Saves what a later run needs to continue, in three tables:
+//! Persists the state that a later run needs to resume, in three tables:
 //!
 //! - `checkpoint`: the position up to which everything is applied
 //! - `progress`: how many row changes after the checkpoint are applied in keyless tables, or in all
-//!   tables if transactions stay whole
+//!   tables if transactions are applied atomically
 //! - `ddl_intent`: the DDLs that were started after the checkpoint
 //!
 //! Each row of `progress` and `ddl_intent` also records the checkpoint that was current when the
-//! row was written. If the stored checkpoint is lower, somebody has rewound it on purpose. The sink
-//! then ignores the row, and logs a warning.
+//! row was written. If the stored checkpoint is lower, it was rewound deliberately, so the sink
+//! ignores the row and logs a warning.
 
 use std::collections::HashMap;
 use std::sync::Arc;

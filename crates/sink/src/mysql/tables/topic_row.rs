@@ -1,5 +1,5 @@
-//! The statements for a checkpoint in the format of the original's arbiter: a row for each Kafka
-//! topic, with the commit_ts, and a status that is 0 after a clean stop.
+//! The statements for a checkpoint in the Go arbiter's format: one row per Kafka topic, with the
+//! commit_ts and a status that is 0 after a clean shutdown.
 
 use binlog_database::literal;
 

@@ -1,5 +1,5 @@
-//! Applies a DDL to a server. Records each finished statement, so that a later run can continue
-//! after a crash.
+//! Applies a DDL to a server. Records each finished statement, so that a later run can resume after
+//! a crash.
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, doubt_about};

@@ -1,8 +1,8 @@
-//! Asks a TiDB whether it has run a DDL whose answer was lost.
+//! Checks whether TiDB has executed a DDL whose response was lost.
 //!
 //! Most DDLs are idempotent, or fail with "already done". DDLs on partitions are different: a
-//! second exchange undoes the first, and a second DROP or ADD PARTITION fails. So the sink marks
-//! them with their commit_ts in a comment, which TiDB stores with the job:
+//! second exchange undoes the first, and a second DROP or ADD PARTITION fails. The sink therefore
+//! tags them with their commit_ts in a comment, which TiDB stores with the job:
 //! <https://docs.pingcap.com/tidb/stable/information-schema-ddl-jobs/>.
 
 use std::time::Duration;

@@ -1,7 +1,8 @@
-//! Compares the definition that a DDL's text has made in a TiDB with the source's definition.
+//! Verifies the table definition that a DDL's SQL text has produced in a TiDB downstream against
+//! the upstream definition.
 //!
-//! The destination reads the text in another session, with other defaults and perhaps another SQL
-//! mode. So the same text can make another table.
+//! The downstream parses the text in a different session, with different defaults and possibly a
+//! different SQL mode, so the same text can produce a different table.
 
 use std::collections::{BTreeSet, HashMap};
 

@@ -1,5 +1,6 @@
-//! Notes and saves the rows that a server already has under the name of a [`NewTable`]. Notes an
-//! empty table, too, if it would change the new rows.
+//! Detects rows that already exist downstream under the name of a [`NewTable`], flags the table as
+//! suspect, and saves the rows if necessary. An empty pre-existing table is also flagged if it
+//! would alter the new rows.
 
 use binlog_catalog::Ddl;
 use binlog_database::DbKind;

@@ -1,5 +1,4 @@
-//! The statements for a row that collides with another one, in a table with unique indexes of the
-//! destination's own.
+//! The statements that resolve a row collision in a table with downstream-only unique indexes.
 
 use std::sync::Arc;
 

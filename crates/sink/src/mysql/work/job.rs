@@ -1,4 +1,4 @@
-//! The work that the sink gives to its connections.
+//! The units of work that the sink dispatches to its connections.
 
 use binlog_types::DoubtCause;
 

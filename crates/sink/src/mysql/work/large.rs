@@ -1,7 +1,8 @@
-//! Applies a transaction that arrives in chunks, and keeps it open in the server between them.
+//! Applies a transaction that arrives in chunks, keeping the downstream transaction open between
+//! them.
 //!
-//! A chunk leaves the memory when it is written. So after a failure, only the caller can repeat the
-//! transaction: it gets [`Error::Interrupted`], and reads from the checkpoint again.
+//! A chunk is released from memory once it is written, so only the caller can retry the transaction
+//! after a failure: it receives [`Error::Interrupted`], and rereads the stream from the checkpoint.
 
 use binlog_database::connection::Retries;
 use binlog_database::error_class::{REFUSED_BY_GROUP, server_code};

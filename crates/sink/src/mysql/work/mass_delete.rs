@@ -1,8 +1,9 @@
-//! Deletes thousands of rows of a keyless table in two passes over it: one counts their copies, and
-//! one deletes them.
+//! Deletes thousands of rows from a keyless table in two table scans: one counts their copies, and
+//! the other deletes them.
 //!
-//! The server looks the [`Fingerprints`] up in a sorted list, so a longer list costs hardly more.
-//! The rows that a fingerprint does not find are left to [`bulk_delete`](super::bulk_delete).
+//! The server looks up the [`Fingerprints`] in a sorted list, so the cost barely grows with the
+//! length of the list. Rows that no fingerprint matches are left to
+//! [`bulk_delete`](super::bulk_delete).
 
 use std::sync::Arc;
 

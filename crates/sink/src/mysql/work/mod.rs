@@ -2,11 +2,11 @@
 //!
 //! `pipeline` runs each `job` on one of the connections. For tables with a key, `apply` plans
 //! `row_statement`s. For keyless tables, `transactions` plans `progress_transaction`s, which delete
-//! rows through `mass_delete` and `bulk_delete`. `ddl` runs a DDL. In a TiDB, `ddl_history` finds
-//! out whether a DDL has already run, and `ddl_result` checks its result.
+//! rows through `mass_delete` and `bulk_delete`. `ddl` runs a DDL. For TiDB, `ddl_history`
+//! determines whether a DDL has already run, and `ddl_result` checks its result.
 //!
-//! If transactions stay whole, `serial` sends them in few round trips, and `large` keeps one open
-//! over many jobs.
+//! When transactions are applied atomically, `serial` sends them in few round trips, and `large`
+//! keeps one open across many jobs.
 
 pub(crate) mod apply;
 pub(crate) mod bulk_delete;

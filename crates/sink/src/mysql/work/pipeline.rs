@@ -1,4 +1,4 @@
-//! Runs jobs on several connections, or in their order on one.
+//! Runs jobs concurrently on several connections, or serially on one.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

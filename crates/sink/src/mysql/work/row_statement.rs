@@ -1,5 +1,4 @@
-//! Runs statements that write rows, and resolves conflicts with rows that the destination has
-//! already.
+//! Runs statements that write rows, and resolves conflicts with rows that already exist downstream.
 
 use std::sync::Arc;
 

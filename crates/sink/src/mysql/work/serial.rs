@@ -6,10 +6,11 @@
 //! packet 3: COMMIT                                     (if no batch waits)
 //! ```
 //!
-//! This handles only the usual case. After any error or unexpected count, the batch is rolled back,
-//! and runs again statement by statement. That way knows all remedies, and names the table.
+//! This is only a fast path. After any error or unexpected row count, the batch is rolled back and
+//! rerun statement by statement. That slow path has the full error handling, and can name the
+//! failing table.
 //!
-//! **Invariant:** a COMMIT goes out only after all results of its batch are checked.
+//! **Invariant:** a COMMIT is sent only after all results of its batch have been checked.
 
 use std::mem::take;
 use std::ops::RangeInclusive;

@@ -1,5 +1,5 @@
 //! Plans the jobs that run as transactions: the changes of keyless tables, and transactions that
-//! must stay whole.
+//! must be applied atomically.
 
 use super::job::{Job, PlannedJob};
 use super::progress_transaction::{self, ProgressTransaction, TxnPart};
