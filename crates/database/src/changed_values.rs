@@ -1,8 +1,8 @@
 //! Lets the server coerce values that it cannot store exactly, and logs a warning about them.
 //!
-//! Sessions use strict mode, so the server refuses such a value first. Then the sink runs the
-//! statement again without strict mode. The server changes the value, and returns a warning that
-//! names the column.
+//! Sessions use strict mode, so the server initially rejects such a value. The sink then reruns the
+//! statement without strict mode, and the server coerces the value and returns a warning that names
+//! the column.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A connection to a MySQL server. If it is lost, the next statement opens a new one.
+//! A connection to a MySQL server that reconnects on the next statement after it is lost.
 
 mod long_statements;
 mod retries;
@@ -103,7 +103,7 @@ impl Connection {
         Ok(server)
     }
 
-    /// Locks out all earlier sinks, so that only this connection's sink may write. See [`Writer`].
+    /// Fences off all earlier sinks, so that only this connection's sink may write. See [`Writer`].
     pub async fn take_over(&mut self, table: &str, cluster: u64) -> sqlx::Result<Arc<Writer>> {
         let mut retries = Retries::default();
         loop {
@@ -120,17 +120,18 @@ impl Connection {
         }
     }
 
-    /// Makes each new session check that `writer` still has the right to write.
+    /// Makes each new session verify that `writer` is still the active writer.
     pub fn of_writer(self, writer: Option<Arc<Writer>>) -> Self {
         Connection { writer, ..self }
     }
 
-    /// Lets transactions commit only together with `fence_statement`, and only if it matches a row.
+    /// Makes each transaction include `fence_statement`, and commit only if that statement matches
+    /// a row.
     pub fn with_fence(self, fence_statement: Option<String>) -> Self {
         Connection { fence_statement, ..self }
     }
 
-    /// Whether other servers write the same data as the pinned one.
+    /// Whether the pinned server is part of a cluster in which other servers write the same data.
     pub fn has_peers(&self) -> bool {
         self.required_server.as_ref().is_some_and(|server| server.has_peers())
     }
@@ -150,9 +151,9 @@ impl Connection {
     /// Writes rows in their own transaction. Retries while the server is busy or down, so the
     /// statement may take effect twice.
     ///
-    /// In a cluster, a lost session may be on a server where nobody can end it. So the COMMIT goes
-    /// out only after the statement's answer. A late statement then never commits, and a late
-    /// COMMIT conflicts in its fence row.
+    /// In a cluster, a lost session may be on a server where it cannot be killed. The COMMIT is
+    /// therefore sent only after the statement's response has arrived. A delayed statement then
+    /// never commits, and a delayed COMMIT conflicts on its fence row.
     pub async fn execute_rows(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         let mut retries = Retries::default();
         loop {
@@ -178,8 +179,7 @@ impl Connection {
         self.execute_row_statement(sql, TimeLimit::ReadTimeout).await
     }
 
-    /// Like [`Connection::execute_in_transaction`], but without a time limit, for a search in a
-    /// whole table.
+    /// Like [`Connection::execute_in_transaction`], but without a timeout, for full table scans.
     pub async fn execute_search(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         self.execute_row_statement(sql, TimeLimit::None).await
     }
@@ -197,8 +197,8 @@ impl Connection {
         }
     }
 
-    /// Runs a DDL once, without a time limit. By default, the server may change values that do not
-    /// fit a new column type, because TiDB has changed them, too.
+    /// Runs a DDL once, without a timeout. By default, the server may coerce values that do not fit
+    /// a new column type, because TiDB has done the same.
     pub async fn execute_ddl(&mut self, sql: &str) -> sqlx::Result<u64> {
         if let Some(for_invoker) = views::for_invoker(sql) {
             return self.create_view(sql, &for_invoker).await;
@@ -223,7 +223,8 @@ impl Connection {
         }
     }
 
-    /// Whether a lost session could not be ended since the last call. Its DDL may still arrive.
+    /// Whether, since the last call, a lost session could not be killed. Its DDL may still reach
+    /// the server.
     pub fn take_stray_session(&mut self) -> bool {
         std::mem::take(&mut self.has_stray_session)
     }
@@ -304,7 +305,7 @@ impl Connection {
         self.execute_with_timeout(&Arc::new(sql.to_owned())).await
     }
 
-    /// Runs a statement. Repeats it while the server is busy or unavailable, so it may take effect
+    /// Runs a statement. Retries while the server is busy or unavailable, so it may take effect
     /// twice.
     pub async fn execute(&mut self, sql: &str) -> sqlx::Result<u64> {
         let sql = Arc::new(sql.to_owned());
@@ -340,7 +341,7 @@ impl Connection {
         query.parse_lossy(&rows)
     }
 
-    /// Runs a query. Repeats it while the server is busy or unavailable.
+    /// Runs a query. Retries while the server is busy or unavailable.
     pub async fn fetch(&mut self, sql: &str) -> sqlx::Result<Vec<MySqlRow>> {
         let mut retries = Retries::default();
         loop {
@@ -407,7 +408,7 @@ impl Connection {
         .await
     }
 
-    /// Closes the session. The next statement opens one with the usual settings.
+    /// Closes the session. The next statement opens a new one with the default settings.
     pub async fn close_session(&mut self) {
         self.last_session_id = None;
         if let Some(session) = self.session.take() {

@@ -1,4 +1,4 @@
-//! Turns what a server says about a table into a definition of the catalog.
+//! Converts a server's metadata for a table into a catalog table definition.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! Names a database, and says how to log in.
+//! The location of a database, and the credentials for connecting to it.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -19,7 +19,7 @@ pub struct MySqlDestination {
     pub user: String,
     /// Password of the account. Empty: none. Never logged.
     pub password: String,
-    /// The password to try if the server refuses `password`.
+    /// The password to try if the server rejects `password`.
     pub spare_password: Option<SparePassword>,
     /// Path of a unix socket, in place of host and port.
     pub socket: Option<String>,
@@ -28,23 +28,23 @@ pub struct MySqlDestination {
     pub tls: TlsConfig,
     /// Overrides what the files of `tls` imply.
     pub ssl_mode: Option<SslMode>,
-    /// The options of the URL that has named this server, with their `?`.
+    /// The query string of this server's connection URL, including the `?`.
     pub url_options: String,
-    /// SQL modes to set besides the modes that the sink always sets.
+    /// SQL modes to set in addition to those that the sink always sets.
     pub extra_sql_modes: Vec<String>,
-    /// Names and values of session variables to set. If the server refuses one, the connection
+    /// Names and values of session variables to set. If the server rejects one, the connection
     /// fails.
     pub session_variables: Vec<(String, String)>,
     /// Time zone for time literals in DDL text, used if the binlog does not specify one. Only used
     /// for TiDB, which gets the original text. `None`: the server's time zone.
     pub ddl_time_zone: Option<String>,
-    /// Time limit for a statement, except for DDL and searches in keyless tables: these may run as
-    /// long as the server says that it is working on them.
+    /// The statement timeout. It does not apply to DDL and to scans of keyless tables, which may
+    /// run for as long as the server reports that they are executing.
     pub read_timeout: Option<Duration>,
 }
 
 impl MySqlDestination {
-    /// The URL for a printed command. It has no password.
+    /// The connection URL for use in a printed command, without the password.
     pub fn url(&self) -> String {
         format!("mysql://{self}{}", self.url_options)
     }
@@ -82,7 +82,7 @@ impl fmt::Display for MySqlDestination {
 #[allow(clippy::large_enum_variant, reason = "a process has one")]
 #[derive(Clone, Debug)]
 pub enum Destination {
-    /// A server. The sink asks it whether it is MySQL, MariaDB or TiDB.
+    /// A server. The sink detects whether it is MySQL, MariaDB or TiDB.
     MySql(MySqlDestination),
     /// A SQLite file. Created if it does not exist.
     Sqlite(PathBuf),

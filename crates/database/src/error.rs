@@ -1,4 +1,4 @@
-//! Why a database did not do what it was asked.
+//! The error type for database operations.
 
 use binlog_catalog::sql::statement_for_message;
 
@@ -7,7 +7,7 @@ use crate::error_class::{ErrorClass, advice, classify, is_refused_value, server_
 /// An error of a connection or a session.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The database cannot be reached, or refuses the session.
+    /// The database is unreachable, or rejects the session.
     #[error("cannot open {destination}: {source}")]
     Connect {
         /// Server or file.
@@ -37,7 +37,7 @@ impl Error {
         source
     }
 
-    /// Whether the cause may go away by itself: the server was down, busy or restarting.
+    /// Whether the error may be transient: the server was down, busy or restarting.
     pub fn is_retryable(&self) -> bool {
         classify(self.cause()) != ErrorClass::Permanent
     }
@@ -47,7 +47,7 @@ impl Error {
         matches!(server_code(self.cause()), Some(1062 | 1586))
     }
 
-    /// Whether the server has refused a value that it may accept without strict mode.
+    /// Whether the server rejected a value that it may accept without strict mode.
     pub fn is_refused_value(&self) -> bool {
         is_refused_value(self.cause())
     }

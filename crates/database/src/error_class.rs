@@ -7,7 +7,7 @@ pub enum ErrorClass {
     /// the same connection.
     Retry,
     /// The server does not accept writes now: it has become a replica, or is joining its cluster.
-    /// The statement had no effect. Retry it on a new connection, which may lead to another server.
+    /// The statement had no effect. Retry it on a new connection, which may reach another server.
     Reconnect,
     /// The connection is lost. The statement may have taken effect.
     ConnectionLost,
@@ -48,7 +48,7 @@ pub fn classify(error: &sqlx::Error) -> ErrorClass {
     }
 }
 
-/// A sentence that says what to do, if the server's own message misleads. It begins with a blank.
+/// A suggested remedy, if the server's own message is misleading. It starts with a space.
 pub fn advice(error: &sqlx::Error) -> &'static str {
     // Only the limit of a page is written as "(> 8126)". It applies only in InnoDB's strict mode.
     if server_code(error) == Some(1118) && error.to_string().contains("(> ") {
@@ -63,7 +63,7 @@ pub fn advice(error: &sqlx::Error) -> &'static str {
 /// <https://dev.mysql.com/doc/refman/8.0/en/group-replication-limitations.html>.
 pub const REFUSED_BY_GROUP: u32 = 3100;
 
-/// The setting of the server that a transaction has exceeded. The codes are in
+/// The name of the server limit that a transaction has exceeded. The codes are in
 /// <https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html> and
 /// <https://docs.pingcap.com/tidb/stable/error-codes/>.
 pub fn exceeded_transaction_limit(error: &sqlx::Error) -> Option<&'static str> {

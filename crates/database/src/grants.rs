@@ -105,7 +105,7 @@ impl Grants {
         }
     }
 
-    /// The statements that give the account what it lacks.
+    /// The GRANT statements for the missing privileges.
     pub fn missing(self) -> Vec<String> {
         let statement = |(object, privileges)| {
             format!(

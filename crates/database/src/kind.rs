@@ -1,11 +1,11 @@
-//! Tells the database systems apart.
+//! Identifies the database system.
 
 /// An SQL expression for the server's version. TiDB's setting `server-version` can remove "TiDB"
-/// from `VERSION()`. So the expression appends that word in a comment that only TiDB executes. See
+/// from `VERSION()`, so the expression appends that word in a comment that only TiDB executes. See
 /// <https://docs.pingcap.com/tidb/stable/comment-syntax/#tidb-specific-comment-syntax>.
 pub const VERSION: &str = "CONCAT(VERSION() /*T! , ' TiDB' */)";
 
-/// The database system of the destination.
+/// The database system of the downstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DbKind {
     /// MySQL.
@@ -19,7 +19,7 @@ pub enum DbKind {
 }
 
 impl DbKind {
-    /// Recognises the system by the result of [`VERSION`].
+    /// Identifies the system from the result of [`VERSION`].
     pub fn of_version(version: &str) -> Self {
         if version.contains("TiDB") {
             DbKind::TiDb

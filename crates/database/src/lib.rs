@@ -1,15 +1,20 @@
-//! Talks to MySQL, MariaDB, TiDB and SQLite. It knows neither binlogs nor events.
+//! The client layer for MySQL, MariaDB, TiDB and SQLite. It knows nothing about binlogs or events.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! - [`Session`] runs queries and single statements in a [`Destination`], and takes locks there.
-//!   Start here.
-//! - [`definitions`] has the typed queries about databases and tables.
-//! - [`OwnTable`] is a table in which a program keeps its progress.
-//! - [`connection`] is the lower level for servers. It reconnects and retries, and notices lost
-//!   commits.
-//! - [`names`] and [`literal`] quote. No other code may put a name or a text into a statement.
-//! - [`error_class`] says what the error codes of a server mean for a retry.
+//! Every component that accesses a database needs the same session settings, quoting and error
+//! handling, and has to cope with the differences between these systems. This crate implements them
+//! in one place.
+//!
+//! - [`Session`] runs queries and individual statements against a [`Destination`], and takes locks
+//!   there. Start here.
+//! - [`definitions`] contains the typed metadata queries for databases and tables.
+//! - [`OwnTable`] is a state table in which a program persists its progress.
+//! - [`connection`] is the lower-level interface for servers. It reconnects, retries, and detects
+//!   lost commits.
+//! - [`names`] and [`literal`] quote identifiers and values. No other code may interpolate an
+//!   identifier or a string into a statement.
+//! - [`error_class`] classifies server error codes by whether and how to retry.
 
 mod changed_values;
 pub mod connection;

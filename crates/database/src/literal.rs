@@ -1,7 +1,7 @@
-//! Writes values as SQL text.
+//! Renders values as SQL literals.
 //!
-//! Servers read the MySQL literals correctly only with these session settings: `SET NAMES utf8mb4`,
-//! time zone UTC, and without the SQL modes `NO_BACKSLASH_ESCAPES` and `ANSI_QUOTES`.
+//! Servers parse the MySQL literals correctly only with these session settings: `SET NAMES
+//! utf8mb4`, time zone UTC, and neither of the SQL modes `NO_BACKSLASH_ESCAPES` and `ANSI_QUOTES`.
 
 use std::fmt::Write;
 
@@ -34,8 +34,9 @@ pub fn push_literal(out: &mut String, value: &Value, column: &Column) {
     }
 }
 
-/// Decodes a text that is not UTF-8. In a latin1 column, the bytes are latin1, because TiDB stores
-/// the text of latin1 clients unchanged. In other columns, U+FFFD replaces the invalid bytes.
+/// Decodes a string that is not UTF-8. In a latin1 column, the bytes are latin1, because TiDB
+/// stores the text of latin1 clients unchanged. In other columns, U+FFFD replaces the invalid
+/// bytes.
 pub fn decode_text(bytes: &[u8], column: &Column) -> String {
     if !is_latin1(column) {
         return String::from_utf8_lossy(bytes).into_owned();

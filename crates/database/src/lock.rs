@@ -1,4 +1,4 @@
-//! Keeps a second process from doing the same work in a destination.
+//! Mutual exclusion between processes that work on the same downstream.
 
 use std::io;
 use std::path::Path;
@@ -23,12 +23,12 @@ impl Session {
     /// Takes a named lock with `GET_LOCK`. Also succeeds if this session already holds the lock.
     /// Returns false if another connection still holds it after `wait_seconds`.
     ///
-    /// The lock ends with the connection, which the server closes after `idle_seconds` without a
-    /// statement. If the server has no such locks, this warns once and returns true. For SQLite,
-    /// use [`lock_file`].
+    /// The lock is released when the connection closes, which the server forces after
+    /// `idle_seconds` without a statement. If the server does not support named locks, this warns
+    /// once and returns true. For SQLite, use [`lock_file`].
     ///
     /// # Errors
-    /// If the server does not say who has the lock.
+    /// If the server does not report who holds the lock.
     pub async fn lock(
         &mut self,
         name: &str,
@@ -57,9 +57,9 @@ impl Session {
     }
 }
 
-/// Locks the empty file `path`, which stands in for a SQLite database: SQLite's own locks last only
-/// for one transaction. The lock file is never deleted. Returns `None` if another process still
-/// holds the lock after `wait_seconds`.
+/// Locks the empty file `path`, as a proxy for a SQLite database, because SQLite's own locks last
+/// only for one transaction. The lock file is never deleted. Returns `None` if another process
+/// still holds the lock after `wait_seconds`.
 pub async fn lock_file(path: &Path, wait_seconds: u32) -> io::Result<Option<FileLock>> {
     let deadline = Instant::now() + Duration::from_secs(wait_seconds.into());
     loop {

@@ -1,4 +1,4 @@
-//! Quotes names for MySQL and SQLite.
+//! Quotes identifiers for MySQL and SQLite.
 
 pub use binlog_catalog::sql::backtick;
 

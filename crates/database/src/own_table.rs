@@ -1,6 +1,6 @@
-//! The tables in which our programs keep their progress in a destination.
+//! The state tables in which TiDB Binlog's programs persist their progress downstream.
 //!
-//! Released versions have created these tables, so their names and columns must stay.
+//! Released versions have created these tables, so their names and columns must not change.
 
 use crate::error::Error;
 use crate::session::Session;
@@ -30,13 +30,13 @@ pub struct OwnTable<'a> {
 }
 
 impl<'a> OwnTable<'a> {
-    /// Describes a table. `columns` is the text between the brackets of its CREATE TABLE.
+    /// Describes a table. `columns` is the text between the parentheses of its CREATE TABLE.
     pub const fn new(schema: &'a str, name: &'a str, columns: &'a str) -> Self {
         // Rows contain names of tables, which may have any characters.
         OwnTable { schema, name, columns, options: "CHARACTER SET utf8mb4" }
     }
 
-    /// Replaces the options of its CREATE TABLE. SQLite gets none.
+    /// Replaces the table options of its CREATE TABLE. They are ignored for SQLite.
     #[must_use]
     pub const fn with_options(self, options: &'a str) -> Self {
         OwnTable { options, ..self }
@@ -47,7 +47,7 @@ impl<'a> OwnTable<'a> {
         session.quoted_table_name(self.schema, self.name)
     }
 
-    /// Whether the destination has the table.
+    /// Whether the downstream has the table.
     pub async fn exists(&self, session: &mut Session) -> Result<bool, Error> {
         session.has_table(self.schema, self.name).await
     }
@@ -67,8 +67,8 @@ impl<'a> OwnTable<'a> {
         session.execute_with_retry(&sql).await.map(drop)
     }
 
-    /// Reads `columns` as texts. `clauses` follow the name of the table. A missing table has no
-    /// rows.
+    /// Reads `columns` as strings. `clauses` is appended after the table name. A missing table
+    /// yields no rows.
     pub async fn select(
         &self,
         session: &mut Session,
@@ -83,7 +83,7 @@ impl<'a> OwnTable<'a> {
             .await
     }
 
-    /// Like [`OwnTable::select`], for one column. Leaves out NULL.
+    /// Like [`OwnTable::select`], for one column. NULLs are omitted.
     pub async fn select_column(
         &self,
         session: &mut Session,

@@ -1,7 +1,7 @@
-//! Finds one of our sessions from another one, and ends it.
+//! Finds one of our sessions from another session, and kills it.
 //!
-//! Behind a balancer, the two may be on different servers. TiDB lists and kills sessions across its
-//! cluster: <https://docs.pingcap.com/tidb/stable/sql-statement-kill>.
+//! Behind a load balancer, the two may be on different servers. TiDB lists and kills sessions
+//! cluster-wide: <https://docs.pingcap.com/tidb/stable/sql-statement-kill>.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::{MySqlDestination, literal};
 const COMPARED_CHARS: usize = 200;
 const NO_SUCH_SESSION: u32 = 1094;
 
-/// Identifies a session, so that a later one can end it.
+/// Identifies a session, so that a later one can kill it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionId {
     id: u64,

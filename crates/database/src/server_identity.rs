@@ -1,9 +1,9 @@
-//! Checks that the destination has not lost acknowledged rows.
+//! Detects that the downstream may have lost acknowledged writes.
 //!
-//! After a failover, the same address may lead to a replica that does not have the last commits. A
-//! server that has restarted may lack them, too: it did not sync them, or it came back from a
-//! snapshot of its disk. Then the sink stops, because it does not know which rows are missing. A
-//! new sink continues from the checkpoint that the server has (see [`LostCommits`]).
+//! After a failover, the same address may lead to a replica that is missing the latest commits. A
+//! server that has restarted may also have lost them, because it did not fsync them or was restored
+//! from a disk snapshot. In either case the sink stops, because it cannot know which rows are
+//! missing. A new sink resumes from the checkpoint stored on that server (see [`LostCommits`]).
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -87,8 +87,8 @@ pub struct ServerInstance {
 }
 
 impl ServerInstance {
-    /// Asks the server who it is. `has_checkpoint`: the caller can continue from a checkpoint after
-    /// an error.
+    /// Queries the server's identity. `has_checkpoint` means that the caller can resume from a
+    /// checkpoint after an error.
     pub async fn of(connection: &mut MySqlConnection, has_checkpoint: bool) -> sqlx::Result<Self> {
         Ok(ServerInstance { initial: ServerState::of(connection).await?, has_checkpoint })
     }

@@ -1,4 +1,5 @@
-//! A connection to a destination for queries and for statements that do not come from the stream.
+//! A downstream connection for queries, and for statements that are not part of the replication
+//! stream.
 
 mod fenced;
 mod foreign_keys;
@@ -47,7 +48,7 @@ const MISSING_PARTITION: [u32; 4] = [1505, 1507, 1735, 1747];
 pub enum StatementOutcome {
     /// The statement ran.
     Done,
-    /// The statement has nothing to do, because it has run before.
+    /// The statement had no effect, because it had already been applied.
     AlreadyDone(String),
     /// The server does not support the statement.
     Unsupported(String),
@@ -61,7 +62,7 @@ impl Session {
     /// Connects.
     ///
     /// # Errors
-    /// If the destination cannot be opened.
+    /// If the downstream cannot be opened.
     pub async fn open(destination: &Destination) -> Result<Self, Error> {
         match destination {
             Destination::MySql(server) => {
@@ -124,17 +125,17 @@ impl Session {
         }
     }
 
-    /// Whether the destination has sequences.
+    /// Whether the downstream has sequences.
     pub fn has_sequences(&self) -> bool {
         self.kind.has_sequences()
     }
 
-    /// Whether the destination is a SQLite file.
+    /// Whether the downstream is a SQLite file.
     pub fn is_sqlite(&self) -> bool {
         matches!(self.backend, Backend::Sqlite(_))
     }
 
-    /// Whether the destination is TiDB.
+    /// Whether the downstream is TiDB.
     pub fn is_tidb(&self) -> bool {
         self.kind == DbKind::TiDb
     }
@@ -144,12 +145,12 @@ impl Session {
         if self.is_sqlite() { sqlite_table(schema, table) } else { mysql_table(schema, table) }
     }
 
-    /// Returns a text as a literal of this destination.
+    /// Returns a string as a literal in this database's dialect.
     pub fn text_literal(&self, text: &str) -> String {
         if self.is_sqlite() { literal::sqlite_text(text) } else { literal::text(text) }
     }
 
-    /// Runs a statement once. Returns the number of changed rows. There is no time limit while the
+    /// Runs a statement once. Returns the number of changed rows. There is no timeout while the
     /// server reports that the statement is running. A silently broken connection is detected by a
     /// periodic check, by default once a minute.
     pub async fn execute(&mut self, sql: &str) -> Result<u64, Error> {
@@ -165,8 +166,8 @@ impl Session {
         changed_rows.map_err(Error::in_statement(sql))
     }
 
-    /// Like [`Session::execute`] for each statement, in one round trip. Adds their numbers of rows
-    /// to `counts`, and stops at the first one that fails.
+    /// Like [`Session::execute`] for each statement, in one round trip. Appends their row counts to
+    /// `counts`, and stops at the first statement that fails.
     pub async fn execute_each(
         &mut self,
         statements: &[&str],
@@ -184,7 +185,7 @@ impl Session {
         result.map_err(Error::in_statement(failed))
     }
 
-    /// Like [`Session::execute`], but the server may change a value that it cannot store. So the
+    /// Like [`Session::execute`], but the server may coerce a value that it cannot store, so the
     /// caller must read the rows back.
     pub async fn execute_without_strict_mode(&mut self, sql: &str) -> Result<u64, Error> {
         let Backend::MySql(connection) = &mut self.backend else {
@@ -193,8 +194,8 @@ impl Session {
         connection.run_unchecked(&Arc::new(sql.to_owned())).await.map_err(Error::in_statement(sql))
     }
 
-    /// Like [`Session::execute`], but retries while the server is busy or unavailable. So it may
-    /// take effect twice.
+    /// Like [`Session::execute`], but retries while the server is busy or unavailable, so the
+    /// statement may take effect twice.
     pub async fn execute_with_retry(&mut self, sql: &str) -> Result<u64, Error> {
         match &mut self.backend {
             Backend::MySql(connection) => {
@@ -352,8 +353,8 @@ impl Session {
         Ok(describe::table_definition(table, columns, indexes))
     }
 
-    /// Returns the databases with this table, except the databases of the server and of TiDB
-    /// Binlog. Not for SQLite.
+    /// Returns the databases that contain this table, excluding system databases and TiDB Binlog's
+    /// own. Not for SQLite.
     pub async fn databases_with_table(&mut self, table: &str) -> Result<Vec<String>, Error> {
         let sql = format!(
             "SELECT table_schema FROM information_schema.tables WHERE table_name = {} AND \
@@ -382,7 +383,7 @@ impl Session {
         Ok(self.fetch_texts(&sql).await?.into_iter().flatten().flatten().collect())
     }
 
-    /// Whether the destination has a table or view of this name.
+    /// Whether the downstream has a table or view of this name.
     pub async fn has_table(&mut self, schema: &str, table: &str) -> Result<bool, Error> {
         if !self.is_sqlite() {
             return self.read(definitions::has_table(schema, table)).await;

@@ -5,8 +5,9 @@ use binlog_catalog::sql::{Token, TokenKind, tokens};
 
 use crate::literal;
 
-/// Returns a shown table with executable ENUM and SET members and binary defaults. A text that
-/// needs no correction, such as MySQL's or an earlier result, stays unchanged.
+/// Returns SHOW CREATE TABLE output with its ENUM and SET members and binary defaults in executable
+/// form. Text that needs no correction, such as MySQL's output or an earlier result, is returned
+/// unchanged.
 pub fn with_executable_literals(text: &str) -> String {
     // The origin is unknown, so a member stays if each of its backslashes may begin an escape.
     let is_raw = |member: &str| {
@@ -18,9 +19,9 @@ pub fn with_executable_literals(text: &str) -> String {
 
 /// Escapes the ENUM and SET members in a table or a column type that comes directly from TiDB.
 ///
-/// TiDB escapes only NUL, line ends and quotes in a member: see `OutputFormat` in
-/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/parser/format/format.go>. So `C:\new` is
-/// ambiguous, and is taken to have a line end.
+/// TiDB escapes only NUL, line breaks and quotes in a member: see `OutputFormat` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/parser/format/format.go>. `C:\new` is therefore
+/// ambiguous, and is assumed to contain a line break.
 pub fn with_members_of_tidb(text: &str) -> String {
     with_escaped_members(text, |member| {
         member.split('\\').skip(1).any(|rest| !rest.starts_with(['0', 'n', 'r']))

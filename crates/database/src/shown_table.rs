@@ -21,7 +21,7 @@ pub enum Kind {
     Check,
 }
 
-/// One element of the list between the brackets.
+/// One element of the parenthesized definition list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
     /// What it defines.
@@ -70,14 +70,14 @@ impl Part {
         tokens(&self.text).any(|token| token.is_word(word))
     }
 
-    /// Whether this index or constraint names `column`.
+    /// Whether this index or constraint references `column`.
     pub fn uses(&self, column: &str) -> bool {
         let inside = tokens(&self.text).skip_while(|token| !token.is_symbol('('));
         inside.filter_map(|token| token.name()).any(|name| name.is_same_name(column))
     }
 }
 
-/// A table in the server's own words.
+/// A table definition as printed by SHOW CREATE TABLE.
 #[derive(Clone, Debug, Default)]
 pub struct ShownTable {
     /// The columns, indexes and constraints.
@@ -117,12 +117,13 @@ impl ShownTable {
         Some(ShownTable { parts, options, text: [head, &tail].concat(), spans, options_start })
     }
 
-    /// Whether each session has its own rows.
+    /// Whether this is a temporary table, in which each session has its own rows.
     pub fn is_temporary(&self) -> bool {
         tokens(&self.text).nth(1).is_some_and(|word| !word.is_word("table"))
     }
 
-    /// Like the first text of [`ShownTable::split_at_options`], without the unwanted parts.
+    /// Like the first string returned by [`ShownTable::split_at_options`], without the unwanted
+    /// parts.
     pub fn head_without(&self, is_unwanted: impl Fn(&Part) -> bool) -> String {
         let (head, _) = self.split_at_options();
         let (Some(first), Some(last)) = (self.spans.first(), self.spans.last()) else {
@@ -163,7 +164,8 @@ impl ShownTable {
         })
     }
 
-    /// Returns the text through the bracket that ends the parts, and the text after it.
+    /// Returns the text up to and including the parenthesis that closes the definition list, and
+    /// the text after it.
     pub fn split_at_options(&self) -> (&str, &str) {
         self.text.split_at(self.options_start)
     }
@@ -173,7 +175,7 @@ impl ShownTable {
         self.parts.iter().filter(|part| part.kind == kind).collect()
     }
 
-    /// The part with this name, in any letter case.
+    /// The part with this name, matched case-insensitively.
     pub fn find(&self, kind: Kind, name: &str) -> Option<&Part> {
         self.parts.iter().find(|part| part.kind == kind && part.name.is_same_name(name))
     }
@@ -189,7 +191,8 @@ impl ShownTable {
         self.options.get(first.start..)
     }
 
-    /// Returns what a copy gets at its creation. That is all but the foreign keys.
+    /// Returns the parts and options with which a table copy is created: everything except the
+    /// foreign keys.
     pub fn outline(&self) -> BTreeSet<String> {
         let parts = self.parts.iter().filter(|part| part.kind != Kind::ForeignKey);
         parts.map(|part| part.text.clone()).chain([self.options.clone()]).collect()

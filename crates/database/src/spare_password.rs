@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A password to try after a refused login. It cannot come first: it may be meant for another
-/// server, and an account without a password would refuse it.
+/// A fallback password to try after a rejected login. It cannot be tried first, because it may be
+/// meant for another server, and an account without a password would reject it.
 #[derive(Clone)]
 pub struct SparePassword {
     pub(crate) text: String,
@@ -19,7 +19,7 @@ impl SparePassword {
         Some(SparePassword { text, is_accepted: Arc::default() })
     }
 
-    /// Whether the server has taken this password.
+    /// Whether the server has accepted this password.
     pub fn is_accepted(&self) -> bool {
         self.is_accepted.load(Ordering::Relaxed)
     }

@@ -10,15 +10,15 @@ pub enum StatementKind {
     WriteRows,
     /// Commits a transaction of several statements.
     Commit,
-    /// Updates the row by which two clusters that replicate to each other recognise their own
-    /// transactions.
+    /// Updates the loopback mark, by which two clusters in bidirectional replication recognize
+    /// their own transactions.
     UpdateLoopbackMark,
 }
 
-/// What a sink skipped, because the destination differs from the source.
+/// What a sink skipped, because the downstream differs from the upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotApplied {
-    /// A DDL for a database, table, column or index that the destination does not have.
+    /// A DDL for a database, table, column or index that the downstream does not have.
     Ddl,
     /// A change of a row that a keyless table does not have. Another drainer may have applied it
     /// before a crash.

@@ -1,4 +1,4 @@
-//! Limits the wait for the answer of a server.
+//! Applies a timeout to a server's response.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Rewrites a CREATE VIEW whose DEFINER the destination lacks, or the sink's account may not set.
+//! Rewrites a CREATE VIEW whose DEFINER does not exist downstream, or cannot be set by the sink's
+//! account.
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};

@@ -1,4 +1,5 @@
-//! Tells a dead connection from a long statement, by asking the server in another session.
+//! Distinguishes a dead connection from a long-running statement by querying the server from
+//! another session.
 
 use std::time::Duration;
 
@@ -22,18 +23,18 @@ const CONNECTIONS_PER_CHECK: u32 = 16;
 /// Watches the statements of one session.
 #[derive(Clone, Copy, Debug)]
 pub struct Watchdog<'a> {
-    /// Where the session is.
+    /// The server that hosts the session.
     pub server: &'a MySqlDestination,
     /// The session.
     pub session: &'a SessionId,
 }
 
 impl Watchdog<'_> {
-    /// Waits for the `answer` to `statement`, as long as the server is running it.
+    /// Waits for `answer`, the response to `statement`, for as long as the server is executing it.
     ///
     /// # Errors
-    /// The errors of `answer`, and an I/O error if the connection is dead. Do not use it again
-    /// then.
+    /// Any error from `answer`, or an I/O error if the connection is dead, in which case it must
+    /// not be reused.
     pub async fn wait<T>(
         self,
         statement: &str,

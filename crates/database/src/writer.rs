@@ -1,16 +1,15 @@
-//! Lets only one sink write for a checkpoint: the one that was opened last.
+//! Ensures a single writer per checkpoint: the sink that was opened last.
 //!
-//! An earlier sink may still be alive: its drainer was suspended, or has lost its name while it
-//! could not reach PD. Statements of a killed drainer may also be on their way through the network.
-//! Both would change rows that the new sink has already passed.
+//! An earlier sink may still be alive, because its drainer was suspended, or lost its name lease
+//! while it could not reach PD. Statements from a killed drainer may also still be in flight in the
+//! network. Either could modify rows that the new sink has already written.
 //!
-//! A new sink saves a random id in the destination, and kills the sessions of earlier sinks. It
-//! finds them by a named lock that each session holds. A session first takes its lock, and then
-//! checks the saved id. So a session of an earlier sink is either killed, or sees the new id and
-//! fails.
+//! A new sink saves a random ID downstream and kills the sessions of earlier sinks, which it finds
+//! by a named lock that each session holds. A session takes its lock first, and then checks the
+//! saved ID. A session of an earlier sink is therefore either killed, or sees the new ID and fails.
 //!
-//! TiDB and Galera lack cheap named locks. There, sessions that are already open are not killed.
-//! The sink's fence rows keep them from committing rows.
+//! TiDB and Galera have no cheap named locks, so sessions that are already open are not killed
+//! there. Instead, the sink's fence rows prevent them from committing rows.
 
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Row as _};
@@ -19,7 +18,7 @@ use crate::error_class::has_no_named_locks;
 use crate::time_limit::{OPEN_TIMEOUT, with_timeout};
 use crate::{DbKind, VERSION, literal, process_list};
 
-/// One sink's right to write.
+/// A sink's exclusive permission to write.
 #[derive(Debug)]
 pub struct Writer {
     /// Quoted name of the table with the id.
@@ -70,12 +69,12 @@ impl Writer {
         Ok(writer)
     }
 
-    /// The random id of this right.
+    /// The random ID of this writer.
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// Whether another sink has had this right before.
+    /// Whether another sink was the writer before this one.
     pub fn has_predecessor(&self) -> bool {
         self.earlier_id.is_some()
     }

@@ -1,4 +1,4 @@
-//! Runs statements without a time limit, and still notices a broken connection.
+//! Runs statements without a timeout, while still detecting a broken connection.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Decides whether a failed statement runs again, and waits before it does.
+//! The retry policy and backoff for failed statements.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ const MAX_ATTEMPTS: u32 = 60;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 
-/// Decides whether a statement that has failed gets another attempt.
+/// Decides whether a failed statement is retried.
 #[derive(Debug)]
 pub struct Retries {
     attempts: u32,

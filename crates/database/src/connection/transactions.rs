@@ -1,7 +1,7 @@
-//! Begins and ends transactions, and sends many of their statements in one round trip.
+//! Begins and ends transactions, and sends several of their statements in one round trip.
 //!
-//! **Invariant:** while a transaction is open, no statement opens a new session. It would commit
-//! by itself there.
+//! **Invariant:** no statement reconnects while a transaction is open, because it would autocommit
+//! in the new session.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,8 @@ impl Connection {
         Ok(())
     }
 
-    /// What [`Connection::begin`] sends, without the fence. The caller must update a row of its own.
+    /// The statements that [`Connection::begin`] sends, without the fence update. The caller must
+    /// instead update a row of its own that serves as the fence.
     pub fn begin_statements(&self) -> Vec<String> {
         let mark = self.update_mark_statement.as_deref().cloned();
         [BEGIN.to_owned()].into_iter().chain(mark).collect()
@@ -111,7 +112,7 @@ impl Connection {
         result.map(drop)
     }
 
-    /// Like [`Connection::commit`], without a time limit.
+    /// Like [`Connection::commit`], without a timeout.
     pub async fn commit_long(&mut self) -> sqlx::Result<()> {
         let result = self.execute_long(&Arc::new("COMMIT".to_owned())).await;
         self.must_keep_session = false;

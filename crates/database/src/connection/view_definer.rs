@@ -1,4 +1,4 @@
-//! Creates a view even if the destination does not accept its DEFINER.
+//! Creates a view even if the downstream does not accept its DEFINER.
 
 use sqlx::Row as _;
 

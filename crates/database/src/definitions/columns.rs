@@ -18,11 +18,11 @@ pub struct ColumnInfo {
     pub is_not_null: bool,
     /// Further attributes in upper case, such as `STORED GENERATED`.
     pub extra: String,
-    /// Empty unless the column has text.
+    /// Empty unless this is a character column.
     pub charset: String,
-    /// Empty unless the column has text.
+    /// Empty unless this is a character column.
     pub collation: String,
-    /// The most characters of a string, or bytes of a binary one.
+    /// The maximum length, in characters for a character string and in bytes for a binary string.
     pub max_length: Option<u64>,
 }
 
@@ -63,7 +63,7 @@ pub fn columns(schema: &str, table: &str) -> Query<Vec<ColumnInfo>> {
     Query::new(sql, |rows| rows.iter().map(ColumnInfo::parse).collect())
 }
 
-/// All of a column that depends on how the server has parsed its DDL.
+/// The attributes of a column that depend on how the server parsed its DDL.
 #[derive(Debug, Default)]
 pub struct ColumnAttributes {
     /// Its name.
@@ -72,7 +72,7 @@ pub struct ColumnAttributes {
     pub data_type: String,
     /// See [`ColumnInfo::column_type`].
     pub column_type: String,
-    /// Empty unless the column has text.
+    /// Empty unless this is a character column.
     pub collation: String,
     /// Whether it is NOT NULL.
     pub is_not_null: bool,
@@ -84,8 +84,8 @@ pub struct ColumnAttributes {
     pub comment: String,
 }
 
-/// The attributes of all columns. These are no part of [`columns`], because a default need not be
-/// valid text.
+/// The attributes of all columns. They are separate from [`columns`], because a default value need
+/// not be valid text.
 pub fn column_attributes(schema: &str, table: &str) -> Query<Vec<ColumnAttributes>> {
     let sql = format!(
         "SELECT column_name, data_type, column_type, collation_name, is_nullable, \

@@ -16,9 +16,9 @@ const FIELDS: &str = "k.table_schema, k.table_name, k.constraint_name, k.referen
 pub struct ForeignKey {
     /// The name of the constraint.
     pub name: String,
-    /// The table that has it.
+    /// The referencing table.
     pub child: QualifiedName,
-    /// The table that it refers to.
+    /// The referenced table.
     pub parent: QualifiedName,
     /// Its columns, in their order.
     pub columns: Vec<Reference>,
@@ -39,9 +39,9 @@ pub struct Reference {
 pub struct ForeignKeyActions {
     /// The key.
     pub key: ForeignKey,
-    /// What follows ON DELETE.
+    /// The ON DELETE action.
     pub on_delete: String,
-    /// What follows ON UPDATE.
+    /// The ON UPDATE action.
     pub on_update: String,
 }
 
@@ -55,8 +55,8 @@ pub fn foreign_keys_from(schema: &str, table: &str) -> Query<Vec<ForeignKey>> {
     keys_where(&table_condition(schema, table), WantedKeys::All)
 }
 
-/// The foreign keys that refer to a table, in any letter case. This is slow in a server with many
-/// tables.
+/// The foreign keys that reference a table, matched case-insensitively. This is slow on a server
+/// with many tables.
 pub fn foreign_keys_to(schema: &str, table: &str) -> Query<Vec<ForeignKey>> {
     let condition = format!(
         "(LOWER(referenced_table_schema) = {} /*T! OR TRUE */) AND \
@@ -120,8 +120,8 @@ fn parse_actions(rows: &[Row]) -> Option<ForeignKeyActions> {
     })
 }
 
-/// Counts the keys from and to a table in MySQL or MariaDB, also the keys of tables that the
-/// account cannot see. The query needs the PROCESS privilege.
+/// Counts the foreign keys from and to a table in MySQL or MariaDB, including those of tables that
+/// the account cannot see. The query requires the PROCESS privilege.
 pub fn innodb_foreign_key_count(kind: DbKind, schema: &str, table: &str) -> Query<usize> {
     let is_mariadb = kind == DbKind::MariaDb;
     let list = if is_mariadb { "innodb_sys_foreign" } else { "innodb_foreign" };

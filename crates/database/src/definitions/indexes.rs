@@ -9,10 +9,10 @@ pub struct IndexPartInfo {
     pub index: String,
     /// Whether the index is unique.
     pub is_unique: bool,
-    /// `None` for an expression. TiDB gives the text `NULL` instead, which a column may be named,
-    /// too.
+    /// `None` for an expression. TiDB returns the string `NULL` instead, which is also a valid
+    /// column name.
     pub column: Option<String>,
-    /// How much of each value the index has. `None`: all of it.
+    /// The prefix length. `None`: the whole value is indexed.
     pub prefix: Option<u32>,
 }
 
@@ -32,7 +32,7 @@ impl IndexPartInfo {
     }
 }
 
-/// The parts of all indexes. The parts of one index follow each other, in their order.
+/// The parts of all indexes, grouped by index and in index order.
 pub fn index_parts(schema: &str, table: &str) -> Query<Vec<IndexPartInfo>> {
     let sql = format!(
         "SELECT index_name, non_unique, column_name, sub_part FROM information_schema.statistics \

@@ -1,10 +1,11 @@
-//! Reads what a server says about its databases and tables. No other crate asks
-//! `information_schema` for a definition, or takes SHOW CREATE TABLE apart.
+//! Typed metadata queries for a server's databases and tables. No other crate queries
+//! `information_schema` for a definition, or parses SHOW CREATE TABLE.
 //!
-//! Each function returns a [`Query`]: the SQL, and how its rows become a typed result. The caller
-//! runs it in its own connection, for example with [`Session::read`](crate::Session::read), because
-//! the snapshot, the transaction and the retries are the caller's. Foreign keys need that very
-//! function, because on TiDB they take more than one statement.
+//! Each function returns a [`Query`]: the SQL, and a parser that turns its rows into a typed
+//! result. The caller runs it on its own connection, for example with
+//! [`Session::read`](crate::Session::read), because the caller owns the snapshot, the transaction
+//! and the retry policy. Foreign key queries must use that function, because on TiDB they take more
+//! than one statement.
 
 mod columns;
 mod foreign_keys;

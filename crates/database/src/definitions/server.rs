@@ -1,4 +1,4 @@
-//! What belongs to a whole server.
+//! Server-wide metadata.
 
 use super::query::{Query, first_column};
 

@@ -1,7 +1,8 @@
-//! Corrects the foreign keys in TiDB's `information_schema` by SHOW CREATE TABLE.
+//! Corrects the foreign keys in TiDB's `information_schema` using SHOW CREATE TABLE.
 //!
-//! TiDB lists the child's database as the parent's database:
-//! <https://github.com/pingcap/tidb/issues/52350>. It also lists the keys that it does not enforce.
+//! TiDB reports the child's database as the parent's database:
+//! <https://github.com/pingcap/tidb/issues/52350>. It also lists foreign keys that it does not
+//! enforce.
 
 use binlog_catalog::internals::SqlName as _;
 

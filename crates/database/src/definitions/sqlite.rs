@@ -1,4 +1,4 @@
-//! Definitions in a SQLite file, in the types that describe a server's. See
+//! Metadata queries for a SQLite file, which return the same types as those for a server. See
 //! <https://www.sqlite.org/pragma.html#pragma_table_xinfo> and `index_xinfo` there.
 
 use super::columns::ColumnInfo;
@@ -23,7 +23,7 @@ pub fn columns(schema: &str, table: &str) -> Query<Vec<ColumnInfo>> {
 }
 
 /// Like [`columns`], with the declared types. `collation` is set if a unique index compares the
-/// column otherwise than by its bytes.
+/// column other than bytewise.
 pub fn declared_columns(schema: &str, table: &str) -> Query<Vec<ColumnInfo>> {
     let name = name_literal(schema, table);
     let sql = format!(
@@ -35,7 +35,7 @@ pub fn declared_columns(schema: &str, table: &str) -> Query<Vec<ColumnInfo>> {
     Query::new(sql, |rows| rows.iter().map(ColumnInfo::parse).collect())
 }
 
-/// The parts of the primary key, and of the unique indexes that cover all rows.
+/// The parts of the primary key and of the unique indexes, excluding partial indexes.
 pub fn key_parts(schema: &str, table: &str) -> Query<Vec<IndexPartInfo>> {
     let name = name_literal(schema, table);
     // An INTEGER PRIMARY KEY has no entry in the list of indexes.
@@ -50,8 +50,8 @@ pub fn key_parts(schema: &str, table: &str) -> Query<Vec<IndexPartInfo>> {
     Query::new(sql, |rows| rows.iter().map(IndexPartInfo::parse).collect())
 }
 
-/// The parts of all indexes. A part counts as an expression unless it compares the bytes of a
-/// column in all rows.
+/// The parts of all indexes. A part counts as an expression unless it is a column, compared
+/// bytewise, in an index that is not partial.
 pub fn index_parts(schema: &str, table: &str) -> Query<Vec<IndexPartInfo>> {
     let name = name_literal(schema, table);
     let sql = format!(
@@ -63,7 +63,7 @@ pub fn index_parts(schema: &str, table: &str) -> Query<Vec<IndexPartInfo>> {
     Query::new(sql, |rows| rows.iter().map(IndexPartInfo::parse).collect())
 }
 
-/// The statement that has created a table. Empty if the table is missing.
+/// The statement that created a table. Empty if the table is missing.
 pub fn create_table(schema: &str, table: &str) -> Query<String> {
     let name = name_literal(schema, table);
     let sql = format!("SELECT sql FROM sqlite_master WHERE name = {name} COLLATE NOCASE");

@@ -1,7 +1,7 @@
-//! Lists of tables, and what belongs to a whole table.
+//! Table listings and table-level metadata.
 //!
-//! Each query of `information_schema.tables` reads a column besides the names. Otherwise TiDB 8.5
-//! also lists a dropped table whose name was used again in another letter case: see
+//! Each query of `information_schema.tables` selects a column in addition to the names. Otherwise
+//! TiDB 8.5 also lists a dropped table whose name was reused with different letter case: see
 //! `IterateAllTableItems` in
 //! <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/infoschema/infoschema_v2.go#L980>.
 
@@ -18,7 +18,7 @@ const NAMES: &str = "SELECT table_schema, table_name, table_type FROM informatio
 const STATISTICS: &str = "SELECT table_schema, table_name, table_rows, data_length, index_length \
     FROM information_schema.tables";
 
-/// The kinds of objects that share the names of tables.
+/// The kinds of objects that share the table namespace.
 #[derive(Clone, Copy, Debug)]
 pub enum TableType {
     /// A table with rows.
@@ -29,7 +29,7 @@ pub enum TableType {
     Sequence,
 }
 
-/// All tables, views and sequences that the account can see, also the server's own.
+/// All tables, views and sequences that the account can see, including system tables.
 pub fn all_tables() -> Query<Vec<QualifiedName>> {
     Query::new(NAMES, parse_names)
 }
@@ -64,7 +64,7 @@ pub fn has_table(schema: &str, table: &str) -> Query<bool> {
     Query::new(sql, |rows| !rows.is_empty())
 }
 
-/// The names in a database that equal `table` but for their letter case.
+/// The names in a database that match `table` case-insensitively.
 pub fn spellings(schema: &str, table: &str) -> Query<Vec<String>> {
     let table = literal::text(&table.folded());
     Query::new(format!("{} AND LOWER(table_name) = {table}", tables_in(schema).sql()), first_column)
@@ -90,7 +90,7 @@ pub fn table_comment(schema: &str, table: &str) -> Query<String> {
     })
 }
 
-/// Whether the storage engine of a table has transactions.
+/// Whether a table's storage engine is transactional.
 pub fn has_transactions(schema: &str, table: &str) -> Query<bool> {
     // MySQL 8.4.2 may ignore `WHERE engine IN (SELECT …)` here, and return all engines.
     let engine = property("MAX(engine)", schema, table);
@@ -124,7 +124,7 @@ pub struct TableStatistics {
     pub index_bytes: u64,
 }
 
-/// The size of one table. What the server does not know is 0.
+/// The size of one table. Unknown values are 0.
 pub fn table_statistics(schema: &str, table: &str) -> Query<TableStatistics> {
     let sql = format!("{STATISTICS} WHERE {}", table_condition(schema, table));
     Query::new(sql, |rows| {
@@ -134,7 +134,7 @@ pub fn table_statistics(schema: &str, table: &str) -> Query<TableStatistics> {
     })
 }
 
-/// The known sizes of the tables in `schemas`: of the tables with one of `names`, or else of all.
+/// The known sizes of the tables in `schemas`, restricted to `names` if given.
 pub fn statistics(
     schemas: &BTreeSet<&str>,
     names: Option<&BTreeSet<&str>>,
@@ -148,7 +148,8 @@ pub fn statistics(
     })
 }
 
-/// The number of rows of each table that has at most so many, by the server's statistics.
+/// The row count of each table that has at most `max_rows` rows, according to the server's
+/// statistics.
 pub fn small_tables(max_rows: u64) -> Query<BTreeMap<QualifiedName, u64>> {
     Query::new(format!("{STATISTICS} WHERE table_rows <= {max_rows}"), |rows| {
         rows.iter().filter_map(|row| Some((row.table(0), row.number(2)?))).collect()

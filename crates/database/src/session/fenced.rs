@@ -1,8 +1,9 @@
-//! Short transactions that write a sink's tables while the sink is paused.
+//! Short transactions that write to a sink's tables while the sink is paused.
 //!
-//! Such a transaction must not commit after the sink has gone on. So it is *fenced*: it locks the
-//! row with the id of the sink's [`Writer`]. A later sink writes that row first, and so waits for
-//! the transaction. SQLite needs no fence, because it has one writer at a time.
+//! Such a transaction must not commit after the sink has resumed, so it is *fenced*: it locks the
+//! row that holds the ID of the sink's [`Writer`]. A later sink writes that row first, and
+//! therefore waits for the transaction to end. SQLite needs no fence, because it allows only one
+//! writer at a time.
 
 use super::{Backend, Session};
 use crate::DbKind;
@@ -16,8 +17,8 @@ const MAX_SILENT_SECONDS: u32 = 10;
 const SQLITE_WAIT_MILLIS: u32 = 100;
 
 impl Session {
-    /// Begins a fenced transaction, whose waits for locks are as short as the database allows. The
-    /// session no longer reconnects, and is of no use after the transaction.
+    /// Begins a fenced transaction, with the shortest lock wait timeout that the database allows.
+    /// The session no longer reconnects, and cannot be reused after the transaction.
     ///
     /// # Errors
     /// If another sink has taken over from `writer`, or the database is busy.
@@ -38,7 +39,8 @@ impl Session {
         self.begin_with_lock(writer, lock).await
     }
 
-    /// The end of a SELECT that locks its rows in a fenced transaction, or fails at once.
+    /// The locking clause that makes a SELECT in a fenced transaction lock its rows, or fail
+    /// immediately.
     pub fn row_lock_clause(&self) -> &'static str {
         match self.kind {
             DbKind::MySql => "FOR UPDATE /*!80001 NOWAIT */",
@@ -48,10 +50,11 @@ impl Session {
         }
     }
 
-    /// After a failed COMMIT, waits until the fenced transaction has ended in one way or the other.
+    /// After a failed COMMIT, waits until the fenced transaction has either committed or rolled
+    /// back.
     ///
     /// # Errors
-    /// If it may still commit. The call may be repeated.
+    /// If it may still commit. The call may be retried.
     pub async fn wait_for_fenced(&mut self, writer: Option<&Writer>) -> Result<(), Error> {
         if self.is_sqlite() {
             return Ok(());

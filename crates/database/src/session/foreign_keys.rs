@@ -1,4 +1,4 @@
-//! Reads foreign keys. On TiDB, that takes one more statement for each table that has some.
+//! Reads foreign keys. On TiDB, this takes an additional statement for each table that has any.
 
 use super::Session;
 use crate::definitions::{self, ForeignKeyActions, WantedKeys, child_of};
