@@ -1,4 +1,5 @@
-//! How copies and comparisons reach the source, the destination and the running replication.
+//! Gives table copies and consistency checks access to the upstream, the downstream and the running
+//! replication.
 
 use std::sync::Arc;
 use std::time::Duration;

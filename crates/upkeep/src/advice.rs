@@ -1,4 +1,4 @@
-//! Tells the operator why a table stays unequal, and which command helps.
+//! Tells the operator why a table remains inconsistent, and which command will fix it.
 
 use binlog_cli::shell_word;
 use binlog_monitor::TableReport;

@@ -1,7 +1,7 @@
-//! Brings the copy of a table up to date. A second stream reads the changes since the copy's
-//! snapshot, and a second sink applies them.
+//! Brings a table copy up to date. A second stream reads the changes since the copy's snapshot, and
+//! a second sink applies them.
 //!
-//! That sink has a checkpoint of its own, so each change takes effect once, also after a crash.
+//! That sink has its own checkpoint, so each change takes effect exactly once, even across a crash.
 
 use std::pin::pin;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! All that the upkeep gets from the drainer.
+//! The interface through which the drainer supplies everything that replica maintenance needs.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,27 +17,27 @@ use super::settings::Settings;
 use crate::pause::PauseRequest;
 use crate::table_states::TableStates;
 
-/// The running replication, beside which the upkeep works.
+/// The running replication, with which replica maintenance works concurrently.
 pub trait Replication: fmt::Debug + Send + Sync {
     /// The last saved checkpoint. Zero: none yet.
     fn checkpoint(&self) -> CommitTs;
 
-    /// Everything at or below this position is durable in the destination.
+    /// Everything at or below this position is durable downstream.
     fn applied_through(&self) -> CommitTs;
 
     /// Lets the stream reach `wanted` without waiting for idle pumps.
     fn request_advance(&self, wanted: CommitTs);
 
-    /// What the replication is waiting for, as a text for operators.
+    /// What replication is waiting for, as a message for operators.
     fn waits_for(&self) -> String;
 
     /// Tells operators why the stream has not started yet.
     fn set_startup_wait(&self, reason: String);
 
-    /// Notes that the destination has just got rows.
+    /// Records that rows have just been written downstream.
     fn note_applied(&self);
 
-    /// The tables in doubt. There are none until the sink is open.
+    /// The suspect tables. Empty until the sink is open.
     fn doubts(&self) -> Doubts;
 
     /// The transactions that operators have told the drainer to skip.
@@ -46,24 +46,27 @@ pub trait Replication: fmt::Debug + Send + Sync {
     /// The pumps that the stream reads.
     fn members(&self) -> Vec<Member>;
 
-    /// Reads the registry now, and waits until the stream uses its pumps. `None`: the drainer
-    /// stops.
+    /// Rereads the registry immediately, and waits until the stream uses the pumps in it. `None`:
+    /// the drainer is shutting down.
     fn discover_pumps(&self) -> BoxFuture<'_, Option<Result<(), String>>>;
 
-    /// The options with which a second stream reaches these pumps, and decodes as the first does.
+    /// The options with which a second stream connects to these pumps and decodes like the main
+    /// stream.
     fn stream_options(&self) -> StreamOptions;
 }
 
-/// The state of the first copy, for the replication that waits for it and for `/status`.
+/// The state of the initial load, used by `/status` and by replication, which waits for the load.
 #[derive(Debug, Default)]
 pub struct FirstCopyStatus {
-    /// Its snapshot, from its last row until it has cleaned up.
+    /// The load's snapshot timestamp. It is set from the time the last row is written until cleanup
+    /// has finished.
     pub snapshot: watch::Sender<Option<CommitTs>>,
     pub(super) progress: Mutex<FirstCopyProgress>,
 }
 
 impl FirstCopyStatus {
-    /// Its progress, until its snapshot is the `checkpoint` and it has cleaned up.
+    /// The load's progress. `None` once its snapshot timestamp has become the `checkpoint` and
+    /// cleanup has finished.
     pub fn running(&self, copies_first: bool, checkpoint: CommitTs) -> Option<FirstCopyProgress> {
         let is_unsaved = copies_first && checkpoint == CommitTs::ZERO;
         let is_running = is_unsaved || self.snapshot.borrow().is_some();
@@ -71,28 +74,28 @@ impl FirstCopyStatus {
     }
 }
 
-/// The parts of a running drainer that the upkeep uses.
+/// The parts of a running drainer that replica maintenance uses.
 #[derive(Debug)]
 pub struct Context {
-    /// What the operator has set.
+    /// The operator's configuration.
     pub settings: Settings,
-    /// The drainer's name.
+    /// The drainer's node ID.
     pub node: NodeId,
     /// `None` in an embedded cluster.
     pub pd: Option<PdClient>,
-    /// Tells whether an import is running.
+    /// Reports whether an import is running.
     pub registry: Registry,
     /// `None`: there is no `-source`.
     pub source: Option<SourceOptions>,
-    /// This machine's time.
+    /// The local clock.
     pub clock: ClockHandle,
     /// The stream and its sink.
     pub replication: Arc<dyn Replication>,
-    /// Asks the replication to pause.
+    /// Requests replication pauses.
     pub pauses: mpsc::Sender<PauseRequest>,
     /// The requests and results of each table.
     pub tables: Arc<TableStates>,
-    /// How far the first copy is.
+    /// The progress of the initial load.
     pub first_copy: Arc<FirstCopyStatus>,
     /// The positions after which running copies need the binlogs.
     pub kept_binlogs: Leases,

@@ -1,5 +1,5 @@
-//! Creates empty tables, views and sequences in the destination. The statements go through a sink,
-//! which translates them like any DDL of the source.
+//! Creates empty tables, views and sequences downstream. The statements go through a sink, which
+//! translates them like any upstream DDL.
 
 use binlog_catalog::ddl::{creation_order, rename_tables};
 use binlog_catalog::internals::QualifiedName;

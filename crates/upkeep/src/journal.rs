@@ -1,8 +1,8 @@
-//! Records the running copies in a table beside the checkpoint, so that a restart can resume them
-//! or clean up.
+//! Records the running copies in a table next to the checkpoint, so that a restarted drainer can
+//! resume them or clean up.
 //!
-//! **Invariant:** the journal names a table before a copy creates or fills it, and a swap before it
-//! begins.
+//! **Invariant:** the journal is written ahead. It records a table before a copy creates or fills
+//! it, and a swap before it starts.
 
 mod cleanup;
 mod entry;

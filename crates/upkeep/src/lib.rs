@@ -1,22 +1,31 @@
-//! Copies, compares and repairs the tables of a replica. docs/design/upkeep.md explains the method.
+//! Replica maintenance ("upkeep"): the initial load, table copies, consistency checks and repairs.
+//! See docs/design/upkeep.md.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! A *request* asks to copy or compare a table. Requests wait in [`TableStates`].
+//! Streaming replication alone can neither load existing rows nor fix a table that has become
+//! inconsistent with the upstream. `crates/snapshot` provides the operations that fill, swap,
+//! compare and repair tables. This crate decides when and at which position they run, and briefly
+//! pauses replication for the steps that need an exact position.
+//!
+//! A *request* asks for a copy or a consistency check of one table. Requests are queued in
+//! [`TableStates`].
 //!
 //! - `requests` adds and cancels an operator's requests. `planning` adds the drainer's own:
-//!   `repairs` decides about a table in doubt, and `sweep` about a doubt that names no table.
-//!   `new_tables` puts tables in doubt after a change of the filter.
-//! - `permission` says which tables may be changed, and `advice` what helps the others.
-//! - `scheduler` carries the requests out, and `results` records how they have ended.
-//! - `first_copy` copies all tables before the replication starts.
-//! - `table_copy` copies one table again, and `catch_up` brings that copy up to date.
+//!   `repairs` handles a suspect table, and `sweep` a wildcard flag that names no specific table.
+//!   `new_tables` flags tables as suspect after a filter change.
+//! - `permission` decides which tables may be modified, and `advice` suggests remedies for the
+//!   others.
+//! - `scheduler` executes the requests, and `results` records their outcomes.
+//! - `first_copy` performs the initial load before replication starts.
+//! - `table_copy` copies a single table online, and `catch_up` brings that copy up to date.
 //! - Both kinds of copy check their `privileges`, create tables with `definitions`, and record
 //!   their steps in the `journal`.
-//! - `comparing` compares a table at an exact `position`, and `row_repair` writes the rows that
-//!   differ. What a repair replaces is `saved`. `views` checks or recreates a view.
-//! - `access` connects to the source and the destination, with a `schema_cache`. `progress` reports
-//!   to the operator.
+//! - `comparing` checks a table at an exact `position`, and `row_repair` rewrites the rows that
+//!   differ. `saved` manages the data that a repair has replaced. `views` checks or recreates a
+//!   view.
+//! - `access` connects to the upstream and the downstream, with a `schema_cache`. `progress`
+//!   reports to the operator.
 
 mod access;
 mod advice;
@@ -67,7 +76,8 @@ pub use table_states::{Detail, TableStates};
 /// How often the drainer looks for saved rows and tables whose time is over.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// The task that copies, compares and repairs beside the replication.
+/// The replica maintenance task, which copies, checks and repairs tables concurrently with
+/// replication.
 #[derive(Debug)]
 pub struct Upkeep {
     access: Arc<Access>,
@@ -75,8 +85,8 @@ pub struct Upkeep {
     needs_first_copy: bool,
 }
 
-/// Looks for a more helpful error after the destination has failed to open, such as a list of
-/// missing privileges. Does so only with `-copy`.
+/// Looks for a more helpful error, such as a list of missing privileges, after the downstream could
+/// not be opened. Applies only with `-copy`.
 pub async fn diagnose_open_failure(context: &Arc<Context>) -> Option<Failure> {
     let access = Access::open(context).await.ok()?.filter(|access| access.settings.copy)?;
     match first_copy::check_access(&access).await {
@@ -85,8 +95,8 @@ pub async fn diagnose_open_failure(context: &Arc<Context>) -> Option<Failure> {
     }
 }
 
-/// Removes the hold on TiKV's GC after the upkeep was aborted, unless the next run needs it to
-/// resume a copy.
+/// Releases the hold on TiKV's GC after replica maintenance was aborted, unless the next run needs
+/// it to resume a copy.
 pub async fn release_gc(context: &Arc<Context>) {
     let first_copy = context
         .first_copy
@@ -99,8 +109,8 @@ pub async fn release_gc(context: &Arc<Context>) {
 }
 
 impl Upkeep {
-    /// Prepares the destination for the replication. Call this before the sink gets events. `None`:
-    /// there is no `-source`.
+    /// Prepares the downstream for replication. Call this before the sink receives any events.
+    /// `None`: there is no `-source`.
     pub async fn open(
         context: &Arc<Context>,
         checkpoint: Option<CommitTs>,
@@ -132,7 +142,7 @@ impl Upkeep {
         Ok(Some(Upkeep { access, journal, needs_first_copy }))
     }
 
-    /// Runs until the drainer aborts it. Only a failure of the first copy ends it.
+    /// Runs until the drainer aborts it. Only a failure of the initial load makes it return.
     pub async fn run(self) -> Result<(), Failure> {
         let Upkeep { access, journal, needs_first_copy } = self;
         if needs_first_copy {

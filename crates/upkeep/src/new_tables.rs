@@ -1,8 +1,8 @@
-//! Finds the tables that a wider filter or another route adds to a replica.
+//! Finds the tables that a wider filter or a changed route adds to a replica.
 //!
-//! These tables are created empty, and put in doubt. The replication can then apply their changes,
-//! and a repair brings their older rows. A table that already has rows in the destination gets the
-//! doubt `differs`, which keeps repairs away unless the drainer has `-repair`.
+//! These tables are created empty and flagged as suspect. Replication can then apply their changes,
+//! and a repair backfills their older rows. A table that already has rows downstream is flagged as
+//! `differs`, which prevents repairs unless the drainer runs with `-repair`.
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_source::{Failure, stores_rows};

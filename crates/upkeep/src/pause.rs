@@ -1,4 +1,4 @@
-//! Lets other tasks pause the replication at an exact position, without starving it.
+//! Lets other tasks pause replication at an exact position, without starving it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(crate) enum Sharing {
     Alone,
 }
 
-/// A task's wish to pause the replication.
+/// A task's request to pause replication.
 #[derive(Debug)]
 pub struct PauseRequest {
     sharing: Sharing,
@@ -40,14 +40,15 @@ pub(crate) struct Pause {
     outcome: watch::Sender<PauseOutcome>,
 }
 
-/// What a pause has done to the destination's tables. Of several outcomes, the greatest counts.
+/// The effect of a pause on the downstream tables. When several outcomes are combined, the greatest
+/// wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PauseOutcome {
-    /// No table has another definition.
+    /// No table definition has changed.
     Untouched,
-    /// A copy has taken the place of its table.
+    /// A copy has replaced its table.
     Swapped,
-    /// A swap or a repair may be half done. The replication must not go on.
+    /// A swap or a repair may be incomplete. Replication must not resume.
     Unknown,
 }
 
@@ -67,7 +68,7 @@ impl Pause {
     }
 }
 
-/// The waiting requests. Pauses and the replication take turns.
+/// The pending pause requests. Pauses alternate with periods of replication.
 #[derive(Debug)]
 pub struct PauseQueue {
     requests: mpsc::Receiver<PauseRequest>,
@@ -90,7 +91,8 @@ impl PauseQueue {
         }
     }
 
-    /// Waits until the replication has had its turn, and somebody wants a pause. Cancel safe.
+    /// Waits until replication has had its share of time and a pause has been requested. Cancel
+    /// safe.
     pub async fn wait_until_due(&mut self, has_caught_up: bool) {
         let factor = if has_caught_up { 1 } else { BUSY_TURN_FACTOR };
         let due_at = self.resumed_at + self.last_delay * factor;
@@ -121,12 +123,14 @@ impl PauseQueue {
         self.patience
     }
 
-    /// Gives up an attempt. The next one waits longer, so that a slow destination gets pauses, too.
+    /// Abandons an attempt to pause. The next attempt waits twice as long, so that pauses are also
+    /// possible with a slow downstream.
     pub fn postpone(&mut self) {
         self.patience = self.patience.saturating_mul(2);
     }
 
-    /// Answers the oldest request, and all that can share its pause. Waits until they have ended.
+    /// Grants the oldest request, and all others that can share its pause. Waits until all of them
+    /// have released it.
     pub async fn grant(&mut self, position: CommitTs, writer: Option<Arc<Writer>>) -> PauseOutcome {
         self.patience = FIRST_PATIENCE;
         let mut holders = Vec::new();
@@ -154,7 +158,7 @@ impl PauseQueue {
         shared
     }
 
-    /// Begins the replication's turn, after its events have waited for `delay`.
+    /// Records that replication has resumed after its events were blocked for `delay`.
     pub fn resume(&mut self, delay: Duration) {
         self.resumed_at = Instant::now();
         self.last_delay = delay;

@@ -1,7 +1,7 @@
-//! The rule "destroy nothing": which tables the drainer may change, and on whose request.
+//! Protects downstream data: decides which tables the drainer may modify, and on whose request.
 //!
-//! The rule rests on the settings and on the doubts, which are saved in the destination. So it also
-//! holds after the data directory is lost.
+//! The decision depends on the configuration and on the suspect flags, which are stored downstream,
+//! so the protection survives the loss of the data directory.
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_source::Failure;

@@ -1,5 +1,5 @@
-//! Adds the requests that the schedule and the doubts call for, and the advice for the other
-//! tables.
+//! Creates the requests that the schedule and the suspect flags call for, and operator advice for
+//! the remaining tables.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -1,4 +1,4 @@
-//! Finds a position at which a table of the destination must equal the source's snapshot.
+//! Finds a position at which a downstream table must be identical to the upstream snapshot.
 
 use std::time::Duration;
 

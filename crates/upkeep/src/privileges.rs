@@ -1,4 +1,4 @@
-//! Checks the accounts in the source and the destination, before a copy writes anything.
+//! Checks the privileges of the upstream and downstream accounts before a copy writes anything.
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{TableKind, TableRef};

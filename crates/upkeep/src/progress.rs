@@ -1,4 +1,5 @@
-//! Reports the progress of a copy or a comparison, and aborts it when a DDL changes its table.
+//! Reports the progress of a table copy or a consistency check, and aborts it when a DDL changes
+//! its table.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

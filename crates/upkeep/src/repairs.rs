@@ -1,4 +1,4 @@
-//! Decides how and when the drainer tries to end a doubt about one table. Does no I/O.
+//! Decides how and when the drainer tries to repair a suspect table. Does no I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Takes the requests of `binlogctl copy-table`, `compare` and `cancel`. They survive a restart.
+//! Accepts the requests from `binlogctl copy-table`, `compare` and `cancel`. They survive a
+//! restart.
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{TableKind, TableRef};
@@ -13,7 +14,7 @@ use crate::table_states::{CompareRequest, CopyRequest, States, TableState};
 
 const CANCELLED: &str = "an operator has cancelled the order";
 
-/// The answer of a drainer that cannot copy or compare.
+/// The error returned by a drainer that cannot copy or check tables, because it has no `-source`.
 pub fn needs_source() -> Failure {
     let text = "this needs a drainer into a database, with -source mysql://USER@HOST:PORT";
     Failure::Permanent(text.to_owned())
@@ -59,7 +60,7 @@ fn state_of<'a>(states: &'a mut States, object: &TableRef) -> &'a mut TableState
     state
 }
 
-/// Requests a copy of `DATABASE.TABLE`. Returns its name as the source spells it.
+/// Requests a copy of `DATABASE.TABLE`. Returns its name as spelled upstream.
 pub async fn copy(context: &Context, table: &str) -> Result<Vec<QualifiedName>, Failure> {
     let schema = current_schema(context).await?;
     let object = find(&objects(context, &schema), table)?;
@@ -88,8 +89,8 @@ fn known_skips(context: &Context, name: &QualifiedName) -> Vec<CommitTs> {
     skips_in(&doubts).chain(context.replication.skipped_commits()).collect()
 }
 
-/// Requests a comparison of one table or view. Without `table`, selects all whose row changes no
-/// event rule skips. Returns the selected names.
+/// Requests a consistency check of one table or view. Without `table`, selects all whose row
+/// changes are not filtered by an event rule. Returns the selected names.
 pub async fn compare(
     context: &Context,
     table: Option<&str>,
@@ -127,8 +128,9 @@ fn is_cancellable(state: &TableState) -> bool {
     state.has_request() || state.is_suspended
 }
 
-/// Ends the requests of one table, or of all. Returns the tables that had one. Their work stops a
-/// moment later, when their `activity` ends. Needs neither the source nor the destination.
+/// Cancels the requests for one table, or for all. Returns the tables that had one. Their tasks
+/// stop shortly afterward, when their `activity` ends. Needs neither the upstream nor the
+/// downstream.
 pub fn cancel(context: &Context, table: Option<&str>) -> Result<Vec<QualifiedName>, Failure> {
     source_of(context)?;
     let wanted = table.map(str::folded);

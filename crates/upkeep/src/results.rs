@@ -1,7 +1,8 @@
-//! Records how a copy or a comparison has ended, in the table's state and in the doubts.
+//! Records the outcome of a table copy or a consistency check, in the table's state and in the
+//! suspect flags.
 //!
-//! A result, the end of its request, and the next request or the advice appear in one step. So the
-//! status never shows a table as left alone between its comparison and its copy.
+//! The result, the completion of its request, and the follow-up request or advice are published
+//! atomically, so the status never shows a table as unattended between its check and its copy.
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_monitor::TableReport;

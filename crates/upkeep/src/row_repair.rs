@@ -1,4 +1,5 @@
-//! Repairs the rows in which a comparison has found a difference, in batches that fit a pause.
+//! Repairs the rows that a consistency check has found to differ, in batches small enough for one
+//! replication pause.
 
 mod attempt;
 mod batch_failure;

@@ -1,6 +1,7 @@
-//! Names the tables that keep what repairs have replaced, and drops them after `-repair-keep`.
+//! Names the tables that hold the data replaced by repairs, and drops them after `-repair-keep`.
 //!
-//! They are in the checkpoint's database. Each name has the table's time, so no list is needed.
+//! They are in the checkpoint database. Each name contains a timestamp, so no separate list is
+//! needed.
 
 use std::time::Duration;
 

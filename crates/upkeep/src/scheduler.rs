@@ -1,8 +1,9 @@
-//! Carries out the requests of several tables at once, with at most one task for each table.
+//! Executes the requests for several tables concurrently, with at most one task per table.
 //!
-//! Copies and comparisons have separate slots. A comparison saves its progress, so it gives up its
-//! slot to the repair of a table in doubt, and its table to a copy. A copy is never interrupted
-//! from here, because it may be in its swap. It ends by itself when its request is gone.
+//! Table copies and consistency checks have separate slots. A check saves its progress, so it can
+//! be preempted: by the repair of a suspect table that needs its slot, or by a copy of the same
+//! table. The scheduler never interrupts a copy, because it may be in the middle of its swap.
+//! Instead, a copy stops on its own when its request is gone.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

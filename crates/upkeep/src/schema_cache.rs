@@ -1,4 +1,4 @@
-//! Shares one reading of the source's schema between the tables that the upkeep works on.
+//! Caches the upstream schema, so that maintenance tasks for different tables share a single read.
 
 use std::sync::Arc;
 use std::time::Duration;

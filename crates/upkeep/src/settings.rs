@@ -1,4 +1,4 @@
-//! The settings of copies, comparisons and repairs.
+//! Configuration for table copies, consistency checks and repairs.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub struct Settings {
     pub sink: SinkOptions,
     /// The replicated tables.
     pub table_filter: TableFilter,
-    /// The events of these tables that the replica does not get.
+    /// The rules that filter out individual events of these tables.
     pub event_rules: EventRules,
     /// Their names in the replica.
     pub routes: Routes,
@@ -32,37 +32,38 @@ impl Settings {
     }
 }
 
-/// `-source`, and the flags that need it.
+/// `-source`, and the options that require it.
 #[derive(Clone, Debug)]
 pub struct SourceSettings {
     /// The TiDB server and its account.
     pub server: MySqlDestination,
-    /// Whether a drainer without a checkpoint first copies all tables.
+    /// Whether a drainer without a checkpoint performs an initial load.
     pub copy: bool,
-    /// Whether an unfinished first copy starts over.
+    /// Whether an unfinished initial load starts over.
     pub copy_anew: bool,
-    /// How long the first copy holds TiKV's GC without making progress.
+    /// How long the initial load holds back TiKV's GC without making progress.
     pub copy_hold: Duration,
-    /// The most rows that copies read in a second.
+    /// The read rate limit for copies, in rows per second.
     pub copy_rate: Option<NonZeroU32>,
-    /// The time between two comparisons of a table.
+    /// The interval between consistency checks of a table.
     pub compare_every: Option<Duration>,
-    /// The most rows that comparisons read in a second.
+    /// The read rate limit for consistency checks, in rows per second.
     pub compare_rate: Option<NonZeroU32>,
     /// Whether the drainer repairs tables without a request.
     pub repair: bool,
-    /// How long it keeps what a repair has replaced.
+    /// How long the data replaced by a repair is retained.
     pub repair_keep: Duration,
-    /// The largest table that it copies without a request.
+    /// The maximum size of a table that the drainer copies without a request.
     pub repair_max_size: ByteSize,
     /// The daily limit of `-repairs-per-day`.
     pub repairs_per_day: u32,
-    /// Whether the operator defines the destination's tables.
+    /// Whether the operator manages the downstream table definitions.
     pub has_own_definitions: bool,
 }
 
 impl SourceSettings {
-    /// Whether the replication may go on without a table, because a repair will copy it.
+    /// Whether replication may quarantine a table and continue without it, because a repair will
+    /// copy it.
     pub fn sets_tables_aside(&self) -> bool {
         self.repair && self.repairs_per_day > 0 && !self.has_own_definitions
     }

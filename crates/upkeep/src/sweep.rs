@@ -1,8 +1,8 @@
-//! Ends the doubts that name no table, such as `*.*` after an import.
+//! Clears wildcard suspect flags, which name no specific table, such as `*.*` after an import.
 //!
-//! A *sweep* requests a comparison of each table that such a doubt covers. The doubt stays until
-//! all have a result, and then passes to the tables that are not equal. So a sweep needs no room in
-//! the list of doubts, however many tables there are.
+//! A *sweep* requests a consistency check of every table that such a flag covers. The flag remains
+//! until all of them have a result, and is then transferred to the tables that differ. A sweep
+//! therefore needs no space in the list of flags, however many tables there are.
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_source::Failure;

@@ -1,8 +1,8 @@
-//! Copies one table again while the replication goes on. docs/design/copying.md explains the
-//! method.
+//! Copies a single table online: fills a shadow table (the *copy*) while replication continues, and
+//! then swaps it in. See docs/design/copying.md.
 //!
-//! `filling` creates and fills the copy. `swapping` lets it catch up, and pauses the replication
-//! for the `renaming`. They share a `job`, and `attempts` decides when to give up.
+//! `filling` creates and fills the copy. `swapping` lets it catch up, and pauses replication for
+//! the `renaming`. They share a `job`, and `attempts` decides when to give up.
 
 mod attempts;
 mod filling;

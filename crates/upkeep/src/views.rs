@@ -1,5 +1,5 @@
-//! Compares and copies views. A view has no rows. So a comparison only checks that the view works
-//! in the destination, and a copy recreates it.
+//! Checks and copies views. A view has no rows, so a check only verifies that the view works
+//! downstream, and a copy recreates it.
 
 use std::time::Duration;
 

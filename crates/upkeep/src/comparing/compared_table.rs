@@ -1,4 +1,4 @@
-//! The table of one attempt, and its access to the shared snapshots.
+//! The table being checked in one attempt, and its access to the shared snapshots.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;

@@ -1,6 +1,7 @@
-//! Keeps connections to the source from one range to the next.
+//! Pools upstream connections, so that they are reused across ranges.
 //!
-//! Connecting takes dozens of round trips, which would use up a snapshot if the source is distant.
+//! Connecting takes dozens of round trips, which would consume a snapshot's whole lifetime if the
+//! upstream is distant.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,11 +1,14 @@
-//! Compares a table in the source and in the destination, while both are written.
-//! docs/design/comparing.md explains the method.
+//! Runs a consistency check: compares a table upstream and downstream while both sides are being
+//! written. See docs/design/comparing.md.
 //!
-//! - `snapshots` lends connections at an exact position to the `compared_table`, which is the
-//!   table. `idle_readers` keeps the connections to the source from one snapshot to the next.
-//! - `pipeline` runs the ranges, and `totals` repairs and saves what they find.
-//! - `whole_table` compares a table that has no ranges.
-//! - `verdict` has the results.
+//! Both sides must be read at the same position. A row that is equal at one position stays equal
+//! under replication, so each range can be checked in a different short-lived snapshot.
+//!
+//! - `snapshots` lends connections at an exact position to `compared_table`, which represents the
+//!   table being checked. `idle_readers` keeps the upstream connections open across snapshots.
+//! - `pipeline` checks the ranges, and `totals` repairs the differences and saves the findings.
+//! - `whole_table` checks a table that cannot be split into ranges.
+//! - `verdict` defines the results.
 
 mod compared_table;
 mod idle_readers;

@@ -1,4 +1,4 @@
-//! Compares several ranges of a table at once, and passes their results on in order.
+//! Checks several ranges of a table concurrently, and delivers their results in order.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,9 @@
-//! The short snapshots that all comparisons share.
+//! The short-lived snapshots that all consistency checks share.
 //!
-//! MySQL cannot share a snapshot between connections. So one pause opens it on several at once.
-//! Each of these, with a connection to the source, is a *lane*. A comparison borrows a lane for one
-//! range. So the number of pauses depends on the time, and not on the number of tables or ranges.
+//! MySQL cannot share a snapshot between connections, so a single replication pause opens it on
+//! several connections at once. Each of these, paired with an upstream connection, is a *lane*,
+//! which a check borrows for one range at a time. The number of pauses therefore depends on the
+//! elapsed time, not on the number of tables or ranges.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};

@@ -1,6 +1,7 @@
-//! Adds up the ranges of a table, has their wrong rows repaired, and saves the progress.
+//! Accumulates the results of a table's ranges, submits the differing rows for repair, and saves
+//! the progress.
 //!
-//! The saved progress never covers a row that still waits for its repair.
+//! The saved progress never covers a row that is still awaiting repair.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! How a comparison ends.
+//! The outcome of a consistency check.
 
 use binlog_database::error_class::{MISSING_OBJECT, server_code};
 use binlog_source::Failure;

@@ -1,4 +1,4 @@
-//! Compares a table by sums, with one long statement on each side.
+//! Checks a table by checksums, with one long-running statement on each side.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Fills the tables of the first copy, shows the progress, and records the result.
+//! Loads the rows of the initial load, reports its progress, and records the result.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;

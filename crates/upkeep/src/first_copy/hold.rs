@@ -1,7 +1,8 @@
-//! The first copy's hold on TiKV's GC.
+//! The service safe point with which the initial load holds back TiKV's GC.
 //!
-//! **Invariant:** only progress renews the hold of a snapshot, and a start does not. So PD ends it
-//! `-copy-hold` after the last progress, even if the drainer hangs, or fails at each start.
+//! **Invariant:** only progress renews the safe point of a snapshot, and starting the drainer does
+//! not. PD therefore expires it `-copy-hold` after the last progress, even if the drainer hangs or
+//! is in a crash loop.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Brings the tables that were finished at an earlier snapshot to a new one, with the binlogs.
+//! Rolls the tables that were completed at an earlier snapshot forward to a new one by applying
+//! binlogs.
 
 use std::cmp::Reverse;
 use std::time::Duration;

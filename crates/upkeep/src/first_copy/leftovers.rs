@@ -1,4 +1,4 @@
-//! Sorts and removes what a first copy has written at a snapshot that it gives up.
+//! Classifies and removes what an initial load has written at a snapshot that it is abandoning.
 
 use std::collections::BTreeMap;
 

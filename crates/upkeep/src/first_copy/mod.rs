@@ -1,10 +1,10 @@
-//! Copies all tables at one snapshot, before the replication begins there.
-//! docs/design/first-copy.md explains the method.
+//! The initial load ("first copy"): copies all tables from one snapshot, at whose timestamp
+//! replication then starts. See docs/design/first-copy.md.
 //!
-//! Nobody reads these tables yet, so they are filled under their final names. `survey` finds what
-//! the destination lacks, `filling` writes the rows, and `hold` keeps the snapshot in TiKV. To
-//! start over, `leftovers` sorts what an earlier snapshot has left, and `keeping` brings its
-//! finished tables to the new one.
+//! Nothing reads these tables yet, so they are loaded under their final names. `survey` finds what
+//! is missing downstream, `filling` writes the rows, and `hold` protects the snapshot from TiKV's
+//! GC. When the load starts over, `leftovers` classifies what remains from the earlier snapshot,
+//! and `keeping` rolls its completed tables forward to the new one.
 
 mod filling;
 mod hold;

@@ -1,4 +1,4 @@
-//! Looks for the objects of a snapshot in the destination. Writes nothing.
+//! Determines which objects of a snapshot already exist downstream. Read-only.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Ends a copy in the destination. Before the swap, the copy goes. After it, the old table does.
+//! Cleans up downstream after a table copy: before the swap it removes the copy, and after the swap
+//! the old table.
 
 use std::time::Duration;
 

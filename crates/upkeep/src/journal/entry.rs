@@ -1,4 +1,4 @@
-//! The journal's entry for a new copy of one table.
+//! The journal entry for a copy of a single table.
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_snapshot::{Blueprint, Swap};

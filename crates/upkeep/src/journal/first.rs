@@ -1,4 +1,4 @@
-//! The journal's entry for the first copy.
+//! The journal entry for the initial load.
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_types::CommitTs;

@@ -1,4 +1,4 @@
-//! The JSON of the journal. Format 1 has at most one copy, and format 2 any number.
+//! The journal's JSON formats. Format 1 holds at most one copy, and format 2 any number.
 
 use binlog_types::CommitTs;
 use serde::{Deserialize, Serialize};

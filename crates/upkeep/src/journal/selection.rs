@@ -1,4 +1,4 @@
-//! The journal's record of which tables the destination gets, and under which names.
+//! The journal's record of which tables are replicated, and under which downstream names.
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{FilterLists, TableFilter};

@@ -1,4 +1,4 @@
-//! Repairs one batch of keys in one pause of the replication.
+//! Repairs one batch of keys during a single replication pause.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Creates a copy, and fills it with the rows of its snapshot.
+//! Creates the shadow table of a copy, and fills it with the rows of its snapshot.
 
 use std::sync::atomic::Ordering;
 

@@ -1,4 +1,4 @@
-//! What the steps of one copy share.
+//! The state shared by the steps of one table copy.
 
 use binlog_catalog::TableRef;
 use binlog_snapshot::TablePair;

@@ -1,4 +1,4 @@
-//! Runs the part of a saved swap that the replication must wait for: in a pause, or at the start.
+//! Runs the part of a journaled swap that blocks replication, either during a pause or at startup.
 
 use std::time::Duration;
 

@@ -1,8 +1,9 @@
-//! The format of `tables.json`: a record of all states, and then a line for each later save.
+//! The format of `tables.json`: one record with all states, followed by one line for each later
+//! save.
 //!
 //! A save appends only the states that have changed, so its cost does not grow with the number of
-//! tables. The file is written anew once the later lines outweigh the first. Format 1 has only the
-//! first record.
+//! tables. The file is rewritten once the appended lines outgrow the first. Format 1 consists of
+//! only the first record.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};

@@ -1,9 +1,10 @@
-//! The results of copies and comparisons for each table, and the requests that are waiting. Tables
-//! have their names in the source.
+//! The pending requests of each table, and the results of its copies and consistency checks. Tables
+//! are identified by their upstream names.
 //!
-//! `state` describes one table, `states` holds them all, and `file` saves them in the data
-//! directory. Losing that file does not harm the replica: the doubts that protect tables are in the
-//! destination. But the requests are gone, and all tables count as never compared.
+//! `state` describes one table, `states` holds them all, and `file` persists them in the data
+//! directory. Losing that file does not harm the replica, because the suspect flags that protect
+//! tables are stored downstream. However, the requests are lost, and all tables count as never
+//! checked.
 
 mod file;
 mod state;
@@ -35,8 +36,8 @@ pub struct TableStates {
 }
 
 impl TableStates {
-    /// Starts without states. Unless `load` follows, the first save ends the states of an earlier
-    /// run.
+    /// Starts with no states. Unless `load` is called, the first save overwrites the states of an
+    /// earlier run.
     pub fn new(data_dir: &Path) -> Self {
         let file = StateFile::new(data_dir.join("tables.json"));
         TableStates { file: Mutex::new(file), states: Mutex::default() }
@@ -82,7 +83,7 @@ impl TableStates {
         self.lock().get_mut(name).map(visit)
     }
 
-    /// Notes a DDL, before the sink gets it.
+    /// Updates the states for a DDL. Call this before the sink receives the DDL.
     pub fn follow(&self, ddl: &Ddl) -> Result<(), Failure> {
         let needs_save = self.lock().follow(ddl);
         if needs_save { self.save() } else { Ok(()) }

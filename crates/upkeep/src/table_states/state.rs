@@ -93,13 +93,13 @@ pub(crate) struct Advice {
     pub(crate) remedy: String,
 }
 
-/// How much a report says about the differences of a table.
+/// The level of detail in a report of the differences of a table.
 #[derive(Clone, Copy, Debug)]
 pub enum Detail {
     /// Only counts.
     Summary,
-    /// Also lists the keys of the rows that differ. Keys are user data, so only guarded endpoints
-    /// may ask for them.
+    /// Also lists the keys of the rows that differ. Keys are user data, so only access-controlled
+    /// endpoints may request them.
     WithKeys,
 }
 

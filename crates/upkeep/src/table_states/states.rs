@@ -1,4 +1,4 @@
-//! The states of all tables in memory. They follow their tables through DDLs.
+//! The in-memory states of all tables, which are tracked across DDLs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
