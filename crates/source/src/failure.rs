@@ -1,21 +1,21 @@
-//! Why a copy or a comparison has stopped, and how it can go on.
+//! Classifies the errors of table copies and consistency checks by how the work can continue.
 
 use binlog_database::error_class::{ErrorClass, classify, is_full};
 use binlog_selection::RouteError;
 
-/// An error, classified by how the work can go on.
+/// An error, classified by how the work can continue.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// A server is down or busy. The work can continue later.
+    /// A server is down or busy. The work can be retried later.
     #[error("{0}")]
     Transient(String),
-    /// The destination is out of disk space.
+    /// The downstream is out of disk space.
     #[error("{0}")]
     Full(String),
-    /// The work must begin again, with a new snapshot.
+    /// The work must start over with a new snapshot.
     #[error("{0}")]
     Outdated(String),
-    /// An operator must help.
+    /// Operator intervention is required.
     #[error("{0}")]
     Permanent(String),
 }
@@ -29,12 +29,12 @@ impl Failure {
         }
     }
 
-    /// The table's definition is no longer the same as in the snapshot.
+    /// The table's definition has changed since the snapshot.
     pub fn changed_by_ddl() -> Self {
         Failure::Outdated("a DDL has changed the table meanwhile".to_owned())
     }
 
-    /// TiKV no longer has the versions of the snapshot.
+    /// TiKV's GC has removed the versions that the snapshot needs.
     pub fn snapshot_collected() -> Self {
         Failure::Outdated("TiKV's GC has passed the snapshot".to_owned())
     }

@@ -1,7 +1,7 @@
-//! Holds TiKV's GC at the oldest snapshot that the drainer is reading.
+//! Holds back TiKV's GC at the oldest snapshot that the drainer is reading.
 //!
-//! All readers share one service safe point in PD. A new reader lowers it at once.
-//! [`GcHolds::release_unused`] raises it, and removes it after the last reader.
+//! All readers share one service safe point in PD. A new reader lowers it immediately.
+//! [`GcHolds::release_unused`] advances it, and removes it after the last reader has finished.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::leases::{Lease, Leases};
 const HOLD_FOR: Duration = Duration::from_secs(3600);
 const RELEASE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Keeps the versions of a snapshot in TiKV, until it is dropped.
+/// A guard that protects a snapshot's versions from TiKV's GC until it is dropped.
 #[derive(Debug)]
 #[must_use]
 pub struct GcHold {
@@ -26,8 +26,8 @@ pub struct GcHold {
 }
 
 impl GcHold {
-    /// The oldest snapshot that is safe to read. It is later than the wanted one if GC had already
-    /// passed that.
+    /// The oldest snapshot that is safe to read. It is later than the requested one if GC had
+    /// already passed that.
     pub fn at(&self) -> CommitTs {
         self.at
     }
@@ -70,7 +70,7 @@ impl GcHolds {
         Ok(GcHold { at: at.max(granted), _lease: lease })
     }
 
-    /// Continues the hold that an earlier run has left at `at`. Call this before any other method,
+    /// Takes over the hold that an earlier run left at `at`. Call this before any other method,
     /// because they replace that hold.
     pub fn inherit(&self, at: CommitTs) -> Lease {
         self.leases.take(at)

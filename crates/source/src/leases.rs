@@ -1,4 +1,5 @@
-//! Counts the positions that running work still needs, so that only older data is deleted.
+//! Reference-counts the positions that running tasks still need, so that only older data is
+//! deleted.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

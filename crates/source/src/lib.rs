@@ -1,9 +1,12 @@
-//! Reads snapshots of the TiDB that `-source` names, for the upkeep and the MySQL server.
+//! Reads snapshots of the upstream TiDB (`-source`), for replica maintenance and the drainer's
+//! MySQL port.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! [`Source`] opens the connections, and `gc` holds TiKV's GC at snapshots. `schema` reads the
-//! table definitions of a snapshot from TiKV. `failure` classifies errors by how work can go on.
+//! A snapshot is readable only until TiKV's GC passes it, so its readers must hold back GC.
+//! [`Source`] opens the connections, and `gc` maintains one service safe point for all of them.
+//! `schema` reads a snapshot's table definitions from TiKV. `failure` classifies errors by how the
+//! work can continue.
 
 mod failure;
 mod gc;
@@ -25,7 +28,7 @@ pub use gc::GcHold;
 pub use leases::{Lease, Leases};
 pub use schema::{Schema, stores_rows, unknown_table};
 
-/// How a drainer reaches its source, and which tables it reads there.
+/// How a drainer connects to the upstream, and which tables it reads there.
 #[derive(Clone, Debug)]
 pub struct SourceOptions {
     /// The TiDB server and its account.
@@ -34,7 +37,7 @@ pub struct SourceOptions {
     pub pd: PdClient,
     /// Lists the TiDB servers of that cluster.
     pub registry: Registry,
-    /// The drainer, after which its hold on GC is named.
+    /// The drainer's node ID, which names its GC service safe point.
     pub node: NodeId,
     /// The replicated tables.
     pub table_filter: TableFilter,
@@ -42,7 +45,7 @@ pub struct SourceOptions {
     pub checkpoint_schema: String,
 }
 
-/// The source cluster, for readers of snapshots.
+/// The upstream cluster, for readers of snapshots.
 #[derive(Debug)]
 pub struct Source {
     /// The holds of all readers on TiKV's GC.
@@ -80,7 +83,7 @@ impl Source {
         Schema::version(&self.tikv, at).await
     }
 
-    /// Connects to the source, and checks that it is the pumps' cluster.
+    /// Connects to the upstream, and checks that it is the pumps' cluster.
     pub async fn reader(&self) -> Result<SnapshotReader, Failure> {
         let SourceOptions { server, pd, registry, .. } = &self.options;
         let mut reader = SnapshotReader::connect(server).await?;
@@ -121,7 +124,7 @@ impl Source {
         &self.options.pd
     }
 
-    /// Holds TiKV's GC at a snapshot, until the result is dropped.
+    /// Holds back TiKV's GC at a snapshot, until the result is dropped.
     pub async fn keep_versions(&self, at: CommitTs) -> Result<GcHold, Failure> {
         Ok(self.gc.hold(at).await?)
     }

@@ -1,4 +1,4 @@
-//! The replicated databases and tables at one moment, as TiKV has them.
+//! The replicated databases and tables at a snapshot timestamp, as read from TiKV.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use binlog_types::{CommitTs, SchemaVersion};
 
 use super::failure::Failure;
 
-/// The replicated part of the source's schema.
+/// The replicated part of the upstream schema.
 #[derive(Debug, Default)]
 pub struct Schema {
-    /// The snapshot.
+    /// The snapshot timestamp.
     pub at: CommitTs,
     /// The databases that may have replicated tables.
     pub databases: Vec<Arc<Database>>,
@@ -22,7 +22,7 @@ pub struct Schema {
     pub objects: BTreeMap<QualifiedName, TableRef>,
 }
 
-/// Whether an object is an ordinary table, and no view, sequence or temporary table.
+/// Whether an object is an ordinary table, as opposed to a view, sequence or temporary table.
 pub fn stores_rows(object: &&TableRef) -> bool {
     object.table.kind == TableKind::Table && !object.table.temporary
 }
@@ -70,7 +70,7 @@ impl Schema {
         Ok(snapshot.map_err(unavailable)?.version)
     }
 
-    /// The objects that have rows.
+    /// The ordinary tables.
     pub fn tables(&self) -> Vec<&TableRef> {
         self.objects.values().filter(stores_rows).collect()
     }
@@ -80,7 +80,7 @@ impl Schema {
         self.objects.values().filter(|object| object.table.kind == TableKind::View).collect()
     }
 
-    /// Finds a table with rows, in any letter case.
+    /// Looks up an ordinary table by name, case-insensitively.
     pub fn table(&self, name: &QualifiedName) -> Result<&TableRef, Failure> {
         self.objects.get(&name.folded()).filter(stores_rows).ok_or_else(|| unknown_table(name))
     }
