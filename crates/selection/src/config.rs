@@ -1,4 +1,4 @@
-//! The sections of the drainer's configuration file that have rules and routes.
+//! The sections of the drainer's configuration file that define event rules and routes.
 
 use serde::Deserialize;
 
@@ -10,17 +10,17 @@ pub struct MigrateRule {
     pub binlog_filter_rule: Vec<String>,
     /// The tables to which the rules apply.
     pub source: SourceName,
-    /// Has no effect, as in the original.
+    /// Has no effect, as in the Go implementation.
     pub target: SourceName,
 }
 
-/// A `[[syncer.route]]` section. Its names have no wildcards.
+/// A `[[syncer.route]]` section. Its names cannot contain wildcards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Route {
-    /// A database or a table of the source.
+    /// An upstream database or table.
     pub source: SourceName,
-    /// Its name in the destination.
+    /// Its downstream name.
     pub target: SourceName,
 }
 

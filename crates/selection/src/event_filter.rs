@@ -1,8 +1,8 @@
-//! Decides which events are applied: by commit_ts, by loopback mark (a row that shows which drainer
-//! wrote the transaction), by the table filter, and by the event rules, in this order.
+//! Decides which events are applied. The checks run in this order: commit_ts, loopback mark (a row
+//! that identifies the drainer which wrote the transaction), table filter, event rules.
 //!
-//! A skipped DDL still goes to the sink, but without its changes. The sink then reads the table
-//! definitions again from the destination, because somebody may run the DDL there by hand.
+//! A skipped DDL is still passed to the sink, but without its changes. The sink then reloads the
+//! downstream table definitions, because an operator may run the DDL there manually.
 
 use std::collections::HashSet;
 
@@ -13,24 +13,24 @@ use binlog_types::CommitTs;
 
 use crate::event_rules::{EventRules, without_effect};
 
-/// Which events the destination gets.
+/// Configures which events are replicated.
 #[derive(Clone, Debug)]
 pub struct EventFilterSettings {
     /// The transactions of `ignore-txn-commit-ts`.
     pub ignored_commits: HashSet<CommitTs>,
     /// For loopback control: skip transactions with this channel's mark, because they came from the
-    /// destination.
+    /// downstream.
     pub own_channel: Option<i64>,
     /// The replicated tables.
     pub table_filter: TableFilter,
-    /// The events of these tables that are left out.
+    /// The rules that filter out individual events of these tables.
     pub event_rules: EventRules,
     /// Whether DDLs are replicated.
     pub sync_ddl: bool,
 }
 
 impl EventFilterSettings {
-    /// The tables that the pumps must have.
+    /// The tables that the pumps must provide.
     pub fn needed_tables(&self) -> binlog_catalog::FilterLists {
         let mut lists = self.table_filter.lists().clone();
         if self.own_channel.is_none() {

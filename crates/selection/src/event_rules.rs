@@ -1,4 +1,4 @@
-//! Per-table rules that skip events by kind, and DDLs by their SQL text. The settings are
+//! Per-table rules that skip events by kind, and DDLs by their SQL text. They are configured in
 //! `[[syncer.table-migrate-rule]]` and `[syncer.binlog-filter-rule.NAME]`.
 
 use binlog_catalog::ddl::{join_batch, split_batch};
@@ -10,7 +10,7 @@ use regex::{Regex, RegexBuilder};
 
 use crate::config::{FilterRule, MigrateRule};
 
-/// All rules. As in the original, the Go version of TiDB Binlog, the first matching entry decides.
+/// All event rules. As in the Go implementation, the first matching entry decides.
 #[derive(Clone, Debug, Default)]
 pub struct EventRules {
     rules: Vec<Rule>,
@@ -112,8 +112,8 @@ impl EventRules {
         Ok(EventRules { rules, judges_whole_batches: false })
     }
 
-    /// Whether there are no rules. Rules may skip DDLs, so the destination's tables may differ from
-    /// the source's.
+    /// Whether there are no rules. Rules may skip DDLs, so the downstream tables may differ from
+    /// the upstream ones.
     pub fn is_empty(&self) -> bool {
         self.rules.is_empty()
     }
@@ -191,13 +191,13 @@ impl EventRules {
         })
     }
 
-    /// Whether a rule may leave out rows or DDLs of this table.
+    /// Whether a rule may filter out row changes or DDLs of this table.
     pub fn may_skip_events_of(&self, schema: &str, table: &str) -> bool {
         self.rules_of(schema, table)
             .any(|rule| !rule.ignored_events.is_empty() || !rule.ignored_sql.is_empty())
     }
 
-    /// Whether the rules leave out all changes of this table's rows.
+    /// Whether the rules filter out all row changes of this table.
     pub fn keeps_rows_out_of(&self, schema: &str, table: &str) -> bool {
         ["insert", "update", "delete"].iter().all(|kind| self.ignores(schema, table, kind, None))
     }

@@ -1,9 +1,10 @@
-//! Decides which events the destination gets, and under which names.
+//! Event filtering and table routing: decides which events are replicated, and under which
+//! downstream names.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! `event_filter` judges each event, and asks `event_rules` for the rules of its table. `routes`
-//! renames the tables.
+//! `event_filter` evaluates each event, consulting `event_rules` for the rules of its table.
+//! `routes` then renames the databases and tables, so filters always match upstream names.
 
 mod config;
 mod event_filter;

@@ -1,9 +1,9 @@
-//! Gives databases and tables other names in the destination.
+//! Routes databases and tables to different names downstream.
 //!
-//! The filters come before the routes, and see the source's names. The relay log, the sink and the
-//! doubts come after.
+//! Filters are applied before routing, and see the upstream names. The relay log, the sink and the
+//! suspect flags come after it, and see the downstream names.
 //!
-//! **Invariant:** no two tables reach the destination under one name.
+//! **Invariant:** no two tables are routed to the same downstream name.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::config::Route;
 
 const MAX_NAME_CHARS: usize = 64;
 
-/// A route is invalid, or gives two tables one name.
+/// A route is invalid, or maps two tables to the same name.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct RouteError(String);
@@ -28,7 +28,7 @@ fn refuse<T>(text: impl Into<String>) -> Result<T, RouteError> {
     Err(RouteError(text.into()))
 }
 
-/// The routes of a drainer. A name without one stays as it is.
+/// The routes of a drainer. A name without a route is unchanged.
 #[derive(Clone, Debug, Default)]
 pub struct Routes {
     /// The target of each source. Both maps are by [`QualifiedName::folded`].
@@ -37,7 +37,7 @@ pub struct Routes {
 }
 
 impl Routes {
-    /// Checks the sections of the configuration file.
+    /// Parses and validates the route sections of the configuration file.
     pub fn parse(routes: &[Route]) -> Result<Self, RouteError> {
         let mut pairs = Vec::new();
         for Route { source, target } in routes {
@@ -68,7 +68,7 @@ impl Routes {
         Routes::new(pairs)
     }
 
-    /// Takes pairs of source and target. Fails if either occurs twice.
+    /// Takes pairs of upstream and downstream names. Fails if a name occurs twice on the same side.
     pub fn new(pairs: Vec<(QualifiedName, QualifiedName)>) -> Result<Self, RouteError> {
         let mut routes = Routes::default();
         for (source, target) in pairs {
@@ -82,12 +82,12 @@ impl Routes {
         Ok(routes)
     }
 
-    /// The pairs from which [`Routes::new`] makes these routes again.
+    /// The pairs from which [`Routes::new`] reconstructs these routes.
     pub fn pairs(&self) -> Vec<(QualifiedName, QualifiedName)> {
         self.targets.clone().into_iter().collect()
     }
 
-    /// The name that a table or database has in the destination.
+    /// The downstream name of a table or database.
     pub fn target(&self, source: &QualifiedName) -> QualifiedName {
         look_up(&self.targets, source)
     }
@@ -108,7 +108,8 @@ impl Routes {
         }
     }
 
-    /// Returns a table under both its names. Fails if another table has its target.
+    /// Returns a table under its upstream and downstream names. Fails if another table has the same
+    /// downstream name.
     pub fn pair(&self, table: &TableRef) -> Result<TablePair, RouteError> {
         let target = self.checked_target(&QualifiedName::of(table))?;
         Ok(TablePair::new(table, &target.database, &target.table))
@@ -234,7 +235,8 @@ impl Routes {
         Ok(changes)
     }
 
-    /// The databases that get single tables of other databases. No DDL of the source creates them.
+    /// The databases into which individual tables of other databases are routed. No upstream DDL
+    /// creates them.
     pub fn databases_of_moved_tables(&self) -> impl Iterator<Item = &str> {
         let moves = |(source, target): &(&QualifiedName, &QualifiedName)| {
             self.target(&QualifiedName::new(&source.database, "")).folded().database
