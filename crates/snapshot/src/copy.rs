@@ -39,14 +39,14 @@ struct TableCopy {
     rows: u64,
 }
 
-/// A row that has changed between the wanted moment and the snapshot.
+/// A row that changed between the target timestamp and the snapshot.
 #[derive(Debug)]
 pub struct RevertedRow {
-    /// Its table in the source.
+    /// Its upstream table.
     pub table: TableRef,
     /// The row in the snapshot. `None`: it was deleted.
     pub present: Option<Row>,
-    /// The row at the wanted moment. `None`: it did not exist.
+    /// The row at the target timestamp. `None`: it did not exist.
     pub earlier: Option<Row>,
     /// The number of identical rows in a keyless table. Otherwise 1.
     pub copies: u64,
@@ -56,7 +56,7 @@ pub struct RevertedRow {
 pub struct CopyTarget<'a> {
     /// The database.
     pub destination: &'a Destination,
-    /// The databases that get another name there.
+    /// The databases that are renamed there.
     pub new_name: NewName<'a>,
     /// Connections that write in parallel.
     pub workers: usize,
@@ -64,7 +64,8 @@ pub struct CopyTarget<'a> {
     pub batch_rows: usize,
 }
 
-/// Writes the copies. The caller must keep other writers of copies out of the destination.
+/// Writes the copies. The caller must ensure that no other process writes copies to the same
+/// downstream.
 pub struct CopyWriter {
     session: Session,
     queue: SinkQueue<CommitTs, ()>,
@@ -87,7 +88,7 @@ fn copy_schema(target: &CopyTarget<'_>, source: &SourceTable) -> Arc<str> {
 /// Returns the names of the copies, as `db.table`. Writes nothing.
 ///
 /// # Errors
-/// [`Error::CopyExists`] if the destination already has a table with one of these names. That table
+/// [`Error::CopyExists`] if the downstream already has a table with one of these names. That table
 /// may be the live table itself.
 pub async fn copy_names(
     target: &CopyTarget<'_>,

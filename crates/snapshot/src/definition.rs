@@ -9,7 +9,7 @@ use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, stable_hash};
 /// Rewrites `create_table`, the output of SHOW CREATE TABLE, to create the table `copy`. `copy`
 /// must be quoted. Returns `None` if the statement has an unexpected form.
 ///
-/// Removes foreign keys, because the destination may lack the referenced tables. Disables TTL,
+/// Removes foreign keys, because the downstream may lack the referenced tables. Disables TTL,
 /// because TiDB would otherwise delete the old rows at once.
 pub fn copy_statement(create_table: &str, copy: &str) -> Option<String> {
     let name = tokens(create_table).find(|token| token.kind == TokenKind::QuotedName)?;
@@ -50,8 +50,8 @@ pub(crate) fn own_check_name(name: &str, copy: &str) -> String {
 }
 
 /// Turns the output of SHOW CREATE TABLE into a statement that creates the same table. Returns the
-/// names of the foreign keys that it has removed because TiDB does not enforce them. Only a comment
-/// marks those, so the statement would turn them on:
+/// names of the foreign keys that it has removed because TiDB does not enforce them. Those are
+/// marked only by a comment, so the statement would otherwise enable them:
 /// <https://docs.pingcap.com/tidb/stable/foreign-key>.
 pub fn make_executable(create_table: &mut String) -> Vec<String> {
     let Some(shown) = ShownTable::parse(&with_executable_literals(create_table)) else {
@@ -63,7 +63,7 @@ pub fn make_executable(create_table: &mut String) -> Vec<String> {
     dead_keys.map(|key| key.name.clone()).collect()
 }
 
-/// Tells the user of a key that [`make_executable`] has removed.
+/// The note that tells the user about a foreign key removed by [`make_executable`].
 pub fn dead_foreign_key_note(table: &str, key: &str) -> String {
     format!("{table}: the foreign key {key} is left out, because the source did not enforce it")
 }

@@ -1,5 +1,4 @@
-//! Why a snapshot cannot be read, written or loaded. The program adds what the user can do about
-//! it.
+//! Why a snapshot cannot be read, written or loaded. The calling program adds the remedy.
 
 use std::path::PathBuf;
 
@@ -12,7 +11,7 @@ pub enum Error {
     /// The server of the snapshot cannot be read.
     #[error("cannot read the snapshot: {0}")]
     Live(#[source] binlog_sink::Error),
-    /// TiDB has taken a wrong schema from its cache.
+    /// TiDB has used a stale schema from its cache.
     #[error(
         "TiDB reads the snapshot of {table} with an older schema, which gives wrong values. Use \
          another TiDB server, or restart this one, and run the command again"
@@ -21,10 +20,10 @@ pub enum Error {
     /// A backup cannot be read.
     #[error(transparent)]
     Backup(#[from] binlog_formats::backup::Error),
-    /// The destination cannot be prepared for the definitions of a backup.
+    /// The downstream cannot be prepared for the definitions of a backup.
     #[error(transparent)]
     Mapper(#[from] binlog_sink::MapperError),
-    /// The settings do not fit the backup.
+    /// The configuration does not match the backup.
     #[error("{0}")]
     Config(String),
     /// A thread that reads or writes rows has panicked.
@@ -52,16 +51,16 @@ pub enum Error {
          INSERT IGNORE INTO mysql.tidb VALUES ('tikv_gc_safe_point', '20200101-00:00:00 +0000', '')"
     )]
     NoSafePoint { server: String, source: binlog_sink::Error },
-    /// A backup has TIMESTAMPs, and does not say in which time zone.
+    /// A backup contains TIMESTAMP values, but does not specify their time zone.
     #[error("{backup} does not name the time zone of {table}")]
     UnknownTimeZone { backup: PathBuf, table: String },
-    /// The destination refuses a definition of a backup.
+    /// The downstream rejects a definition from a backup.
     #[error("cannot create {object}: {why}; statement: {statement}")]
     NotCreated { object: String, why: String, statement: String },
-    /// The destination refuses rows of a backup.
+    /// The downstream rejects rows from a backup.
     #[error("cannot load {object}")]
     LoadFailed { object: String, source: binlog_sink::Error },
-    /// After a load, a table has another number of rows than the backup.
+    /// After a load, a table's row count differs from that in the backup.
     #[error("{why}")]
     WrongRowCount { why: String },
     /// The progress of a load cannot be read or saved.
@@ -73,39 +72,40 @@ pub enum Error {
     /// The name of a copy is taken.
     #[error("the destination already has the table {table}")]
     CopyExists { table: String },
-    /// The destination refuses the definition of a copy.
+    /// The downstream rejects the definition of a copy.
     #[error("cannot create the copy: {why}; statement: {statement}")]
     CopyNotCreated { statement: String, why: String },
-    /// The destination refuses rows of a copy.
+    /// The downstream rejects rows of a copy.
     #[error("cannot write the copy: {source}")]
     CopyFailed { source: binlog_sink::Error },
     /// The row count of a copy differs from the number of rows that were written to it.
     #[error("the copy of {table} has {found} rows, but should have {expected}")]
     CopyIncomplete { table: String, expected: u64, found: u64 },
-    /// Somebody else has added rows to a table while it was filled.
+    /// Another writer has added rows to a table while it was being filled.
     #[error(
         "{table} has {found} rows, but the copy has written only {expected}. Somebody else writes \
          to it. Remove their rows, or empty the table"
     )]
     ForeignRows { table: String, expected: u64, found: u64 },
-    /// A unique key refuses a row in SQLite, and has a SET or an ENUM with an empty member.
+    /// A row violates a unique key in SQLite, and that key includes a SET or an ENUM with an empty
+    /// member.
     #[error(
         "SQLite cannot tell the value 0 from the member '' in the column `{column}` of {table}, \
          and a unique key refuses a row. Use only one of these values in the source, or leave the \
          table out"
     )]
     EmptyMember { table: String, column: String },
-    /// TiDB shows an ENUM or SET member in a form that reads as another one.
+    /// TiDB prints an ENUM or SET member in a form that parses as a different value.
     #[error(
         "cannot copy {table}: TiDB does not escape the backslash in the member '{value}' of \
          `{column}`, so the copy would get another value. Use reparo backup, correct the \
          definition in it, and load it yourself"
     )]
     AmbiguousMember { table: String, column: String, value: String },
-    /// The values of a fill have more bytes than allowed.
+    /// The data of a fill exceeds its size limit.
     #[error("the copy has more than {limit} bytes")]
     CopyTooLarge { limit: u64 },
-    /// A table cannot be walked along its key.
+    /// A table cannot be paginated by its key.
     #[error("cannot read {table} along its key: {why}")]
     UnusableKey { table: String, why: String },
 }

@@ -21,8 +21,8 @@ pub struct KeptVersions {
 }
 
 impl KeptVersions {
-    /// Asks the PD of the server's cluster to keep old versions. If the server does not name its PD
-    /// to this account, asks the one at `pd_urls`. If that fails, too, logs a warning.
+    /// Asks the PD of the server's cluster to keep old versions. If this account cannot see the
+    /// server's PD addresses, asks the one at `pd_urls`. If that fails, too, logs a warning.
     pub async fn of(reader: &mut SnapshotReader, pd_urls: &[String], tls: &TlsConfig) -> Self {
         if !reader.is_tidb() {
             return KeptVersions { renewal: None };
@@ -56,12 +56,12 @@ impl KeptVersions {
         hold.renewal.take()
     }
 
-    /// Holds TiKV's GC at `wanted`, until `ttl` after the last renewal. Replaces an earlier hold of
-    /// `service`. Returns the guard and the timestamp at which GC is held. That timestamp is later
-    /// than `wanted` if GC has already passed `wanted`.
+    /// Holds back TiKV's GC at `wanted`, until `ttl` after the last renewal. Replaces an earlier
+    /// hold of `service`. Returns the guard and the timestamp at which GC is held. That timestamp
+    /// is later than `wanted` if GC has already passed `wanted`.
     ///
     /// # Errors
-    /// If PD does not answer.
+    /// If PD does not respond.
     pub async fn since(
         pd: PdClient,
         service: String,

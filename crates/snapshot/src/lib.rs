@@ -1,17 +1,22 @@
-//! Reads tables at a snapshot, and dumps, copies or compares them. It needs neither binlogs nor
-//! RocksDB.
+//! Reads tables at a snapshot timestamp in order to dump, copy, compare or repair them. It depends
+//! on neither binlogs nor RocksDB.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! - [`SnapshotReader`] reads one moment of a server, and never writes. [`KeptVersions`] holds
-//!   TiKV's GC meanwhile.
+//! Binlogs contain only changes, so any task that needs the full contents of a table reads them
+//! from the database. Fills and comparisons read a table in key ranges, which bounds their memory
+//! and makes them resumable.
+//!
+//! - [`SnapshotReader`] is a read-only connection to one snapshot of a server. [`KeptVersions`]
+//!   holds back TiKV's GC while it reads.
 //! - [`Dump`] writes a snapshot into a full backup.
 //! - [`Load`] loads a full backup into a server.
 //! - [`CopyWriter`] writes tables of a snapshot into a database.
-//! - [`Fill`] fills the tables of a replica, and continues after a crash. [`Swap`] puts a copy in
-//!   the place of a table.
+//! - [`Fill`] bulk-loads the tables of a replica, and resumes after a crash. [`Swap`] replaces a
+//!   table with its copy.
 //! - [`Comparison`] finds the rows in which a replica differs from a snapshot.
-//! - `ranges` reads a table page by page for a fill, a comparison or a repair, at a [`Pace`].
+//! - `ranges` reads a table page by page for a fill, a comparison or a repair, throttled by a
+//!   [`Pace`].
 
 mod batch;
 mod compare;

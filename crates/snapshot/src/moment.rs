@@ -1,8 +1,8 @@
-//! Chooses the snapshot of TiDB that has the tables as they were at a moment.
+//! Chooses the TiDB snapshot that shows the tables as they were at a given timestamp (a *moment*).
 //!
-//! A DDL gets its commit_ts at the end of its job. But a job that drops or renames something takes
-//! effect some steps earlier. So a snapshot just before that commit_ts already lacks the data, or
-//! has another table under the name.
+//! A DDL gets its commit_ts at the end of its job, but a job that drops or renames something takes
+//! effect several steps earlier. A snapshot just before that commit_ts is therefore already missing
+//! the data, or has a different table under the same name.
 
 use binlog_catalog::TableFilter;
 use binlog_catalog::meta::JobStep;
@@ -11,9 +11,9 @@ use binlog_types::CommitTs;
 use crate::error::Error;
 use crate::reader::SnapshotReader;
 
-/// Pins `reader` to `moment`. If a running DDL had dropped data of the selected tables or renamed
-/// one by then, pins it to the last moment before that. Returns the chosen moment, or `None` if
-/// TiKV's GC has passed it.
+/// Pins `reader` to the timestamp `moment`. If a running DDL had already dropped data from the
+/// selected tables or renamed one of them by then, pins it to the last timestamp before that.
+/// Returns the chosen timestamp, or `None` if TiKV's GC has passed it.
 pub async fn read_before_drops(
     reader: &mut SnapshotReader,
     moment: CommitTs,

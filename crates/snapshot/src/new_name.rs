@@ -1,4 +1,4 @@
-//! Databases that get another name in a destination.
+//! Databases that are renamed downstream.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Keeps copies and comparisons to a rate, and slows them down while the replication lags.
+//! Rate-limits table copies and consistency checks, and throttles them further while replication
+//! lags.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -14,7 +15,7 @@ const STEPS_PER_SECOND: u32 = 4;
 const REST_FACTOR: u32 = 9;
 const MAX_REST: Duration = Duration::from_secs(5);
 
-/// How fast work may go. Clones share the rate. The default has no limit.
+/// A throttle on rows per second. Clones share the same rate limit. The default is unlimited.
 #[derive(Clone, Default)]
 pub struct Pace {
     rate: Option<NonZeroU32>,
@@ -24,34 +25,35 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// Allows this many rows in a second. `None`: any number.
+    /// Allows `rate` rows per second. `None`: unlimited.
     pub fn new(rate: Option<NonZeroU32>) -> Self {
         Pace { rate, ..Pace::default() }
     }
 
-    /// Slows the work down whenever `is_lagging` returns true.
+    /// Throttles the work whenever `is_lagging` returns true.
     #[must_use]
     pub fn giving_way(self, is_lagging: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         Pace { is_lagging: Some(Arc::new(is_lagging)), ..self }
     }
 
-    /// Returns a pace that gives way like this one, but has a rate of its own.
+    /// Returns a throttle that reacts to lag like this one, but has its own rate limit.
     #[must_use]
     pub fn with_rate(&self, rate: Option<NonZeroU32>) -> Self {
         Pace { is_lagging: self.is_lagging.clone(), ..Pace::new(rate) }
     }
 
-    /// The most rows that one step should have.
+    /// The recommended maximum number of rows per step.
     pub fn max_step_rows(&self) -> u64 {
         self.rate.map_or(u64::MAX, |rate| rate.get().div_ceil(STEPS_PER_SECOND).into())
     }
 
-    /// Whether the replication lags.
+    /// Whether the work is being throttled because replication lags.
     pub fn is_giving_way(&self) -> bool {
         self.is_lagging.as_ref().is_some_and(|is_lagging| is_lagging())
     }
 
-    /// Books a step that has just ended, and returns how long to rest before the next one.
+    /// Accounts for a step that has just finished, and returns how long to sleep before the next
+    /// one.
     pub fn delay(&self, rows: u64, worked: Duration) -> Duration {
         let for_rate = self.book(rows, worked);
         if self.is_giving_way() {

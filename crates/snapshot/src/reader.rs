@@ -29,7 +29,7 @@ pub(crate) const SESSION_ID: &str = "SELECT CAST(CONNECTION_ID() AS UNSIGNED)";
 
 /// A connection that reads one snapshot of a server. Choose the snapshot with
 /// [`SnapshotReader::read_at`] or [`SnapshotReader::read_now`]. If the connection is lost, all
-/// functions fail, because a new connection would not see the same snapshot.
+/// methods fail, because a new connection would not see the same snapshot.
 #[derive(Debug)]
 pub struct SnapshotReader {
     connection: MySqlConnection,
@@ -55,7 +55,7 @@ impl SnapshotReader {
     /// Connects.
     ///
     /// # Errors
-    /// If the server cannot be reached, or refuses the session.
+    /// If the server cannot be reached, or rejects the session.
     pub async fn connect(server: &MySqlDestination) -> Result<Self, Error> {
         let connected = opening::open(server).await;
         let (connection, session) = connected.map_err(|source| {
@@ -119,7 +119,7 @@ impl SnapshotReader {
     /// `position`, or if the server is not TiDB.
     ///
     /// # Errors
-    /// If the server refuses the position, for example because it is in the future.
+    /// If the server rejects the position, for example because it is in the future.
     pub async fn read_at(&mut self, position: CommitTs) -> Result<bool, Error> {
         if !self.is_tidb() {
             return Ok(false);
@@ -206,7 +206,7 @@ impl SnapshotReader {
     /// Applies `name = value` to the session, unless the server has no such variable.
     ///
     /// # Errors
-    /// If the server refuses the value.
+    /// If the server rejects the value.
     pub async fn set_if_known(&mut self, setting: &str) -> Result<(), Error> {
         const UNKNOWN_VARIABLE: u32 = 1193;
         match self.run(&format!("SET SESSION {setting}")).await {
@@ -215,7 +215,7 @@ impl SnapshotReader {
         }
     }
 
-    /// Returns the JSON of the DDL jobs that TiDB was running at the moment of the snapshot.
+    /// Returns the JSON of the DDL jobs that TiDB was running at the snapshot timestamp.
     ///
     /// # Errors
     /// Before TiDB 6.2, and if the account may not read `mysql.tidb_ddl_job`.
@@ -319,7 +319,7 @@ impl SnapshotReader {
     /// Returns the SQL type of each column of a query, such as `BIGINT UNSIGNED`.
     ///
     /// # Errors
-    /// If the server refuses the query.
+    /// If the server rejects the query.
     pub async fn result_types(&mut self, sql: &str) -> Result<Vec<String>, Error> {
         use sqlx::{Column as _, Executor as _, SqlSafeStr as _, Statement as _, TypeInfo as _};
         let watchdog = Watchdog { server: &self.server, session: &self.session };
@@ -349,7 +349,7 @@ impl SnapshotReader {
     /// Runs a query with a small result. Returns all values as text.
     ///
     /// # Errors
-    /// If the server refuses it.
+    /// If the server rejects it.
     pub async fn fetch(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, Error> {
         let rows = self.stream(sql.to_owned()).collect().await?;
         let texts =
@@ -360,7 +360,7 @@ impl SnapshotReader {
     /// Runs a query whose result is one number.
     ///
     /// # Errors
-    /// If the server refuses it, or gives no number.
+    /// If the server rejects it, or the result is not a number.
     pub async fn fetch_number(&mut self, sql: &str) -> Result<u64, Error> {
         let number = first_text(self.fetch(sql).await?).and_then(|text| text.parse().ok());
         number.ok_or_else(|| with_statement(sql)(sqlx::Error::RowNotFound))

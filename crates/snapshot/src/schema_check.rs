@@ -1,10 +1,11 @@
-//! Checks that TiDB reads a snapshot with the schema of that moment.
+//! Verifies that TiDB reads a snapshot with the schema that was in effect at the snapshot
+//! timestamp.
 //!
-//! If its cache lacks a schema version between two others, TiDB takes the older one: see
+//! If its cache is missing a schema version between two others, TiDB uses the older one: see
 //! `GetByVersion` in <https://github.com/pingcap/tidb/blob/ad01574a71b3/infoschema/cache.go>. After
-//! a restart, the read of an older snapshot is enough for that. A column that was rewritten in
-//! between then shows its old type, and old values or zeros. The rows of the job history do not
-//! depend on that cache.
+//! a restart, reading an older snapshot is enough to trigger this. A column that was rewritten in
+//! between then appears with its old type, and with old values or zeros. The rows of the DDL job
+//! history do not depend on that cache.
 
 use std::collections::HashMap;
 
@@ -117,7 +118,7 @@ async fn check_table(
     Err(Error::StaleSchema { table: format!("{schema}.{name}") })
 }
 
-/// Whether a table from [`SnapshotReader::describe`] has a column as a DDL job has made it.
+/// Whether a table from [`SnapshotReader::describe`] has a column exactly as a DDL job defined it.
 pub fn shows_column(shown: &Table, made: &Column) -> bool {
     shown.column(&made.name).is_some_and(|shown| has_same_type(shown, made))
 }

@@ -44,8 +44,9 @@ impl SourceTable {
         format!("{}.{}", self.definition.schema, self.definition.table.name)
     }
 
-    /// Checks that the rows have the ENUM and SET members of the definition. TiDB shows a line end
-    /// in a member and the two characters `\n` alike, so only the rows can tell them apart.
+    /// Checks that the rows have the ENUM and SET members of the definition. TiDB prints a line
+    /// break in a member and the two characters `\n` identically, so only the rows can distinguish
+    /// them.
     ///
     /// # Errors
     /// If a row has a member that the definition misrepresents, or the server cannot be read.
@@ -70,8 +71,8 @@ impl SourceTable {
         Ok(())
     }
 
-    /// Whether the table existed at the requested moment. Warns if the table has a TTL, because TTL
-    /// deletes leave no binlogs.
+    /// Whether the table existed at the requested timestamp. Warns if the table has a TTL, because
+    /// TTL deletes leave no binlogs.
     pub fn existed_before(&self, created_tables: &HashSet<(String, String)>) -> bool {
         let name = (self.definition.schema.to_string(), self.definition.table.name.clone());
         if created_tables.contains(&name) {

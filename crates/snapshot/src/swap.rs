@@ -1,15 +1,16 @@
-//! Replaces a table with its copy, and keeps all that belongs to the table. docs/design/copying.md
-//! explains the method.
+//! Replaces a table with its copy, preserving all objects attached to the table. See
+//! docs/design/copying.md.
 //!
-//! RENAME moves triggers and foreign keys along with the old table, while grants stay with the
-//! name: <https://dev.mysql.com/doc/refman/8.4/en/rename-table.html>.
+//! A plain RENAME is not enough, because triggers and foreign keys move with the old table, while
+//! grants stay with the name: <https://dev.mysql.com/doc/refman/8.4/en/rename-table.html>.
 //!
 //! 1. `blueprint` gives the empty copy the table's indexes, `checks` and options. In TiDB,
 //!    `tidb_options` chooses these options.
-//! 2. `plan` refuses a swap that would lose `triggers` or `foreign_keys`, or writes its `steps`.
+//! 2. `plan` rejects a swap that would lose `triggers` or `foreign_keys`, and otherwise generates
+//!    its `steps`.
 //! 3. The steps rename the tables and move the triggers. `old_table` does the rest.
 //!
-//! All of them use a `session`, and read definitions as the server shows them.
+//! All of them use a `session`, and read definitions as the server reports them.
 
 mod blueprint;
 mod checks;

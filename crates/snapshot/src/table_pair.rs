@@ -1,20 +1,20 @@
-//! A table of the source, and its replica.
+//! An upstream table and its replica.
 
 use std::sync::Arc;
 
 use binlog_catalog::{Table, TableRef};
 
-/// A table's definition, under its name in the source and under its name in the destination.
+/// A table's definition, under both its upstream and its downstream name.
 #[derive(Clone, Debug)]
 pub struct TablePair {
-    /// The table in the source.
+    /// The upstream table.
     pub source: TableRef,
-    /// The table in the destination.
+    /// The downstream table.
     pub target: TableRef,
 }
 
 impl TablePair {
-    /// Pairs `source` with the table `database`.`name` of the destination.
+    /// Pairs `source` with the downstream table `database`.`name`.
     pub fn new(source: &TableRef, database: &str, name: &str) -> Self {
         let table = if source.table.name == name {
             Arc::clone(&source.table)

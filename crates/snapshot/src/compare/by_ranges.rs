@@ -1,7 +1,7 @@
-//! Divides a table into ranges, by walking its key on one side or on both.
+//! Splits a table into ranges by scanning its key on one side or on both.
 //!
-//! Only the walk is sequential. It reads one side of each range, and leaves the other side to a
-//! [`HalfReadRange`], of which several can run at once.
+//! Only the scan is sequential. It reads one side of each range, and leaves the other side to a
+//! [`HalfReadRange`], several of which can run concurrently.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::table_pair::TablePair;
 /// search for the earlier definition.
 const MAX_ADDED_PARTITIONS: usize = 100;
 
-/// Hands out the ranges of a table, in order.
+/// Produces the ranges of a table, in order.
 pub struct RangeComparison {
     table: Arc<KeyedTable>,
     passes: Vec<Pass>,
@@ -65,8 +65,8 @@ impl RangeComparison {
         CompareProgress { version: VERSION, fingerprint, as_of, ..CompareProgress::default() }
     }
 
-    /// Returns the progress with which to go on, if `saved` was made with the same table, columns
-    /// and keys. Partitions may have been added since, because they had no rows at `saved.as_of`.
+    /// Returns the progress to resume from, if `saved` was recorded for the same table, columns and
+    /// keys. Partitions may have been added since, because they had no rows at `saved.as_of`.
     pub fn resume(&self, saved: &CompareProgress) -> Option<CompareProgress> {
         if saved.version != VERSION {
             return None;
@@ -110,12 +110,12 @@ impl RangeComparison {
         XxHash3_64::oneshot(json!([source, replica, partitions]).to_string().as_bytes())
     }
 
-    /// Lets the next range begin where `progress` ends.
+    /// Positions the next range at the end of `progress`.
     pub fn seek(&mut self, progress: &CompareProgress) {
         self.cursor = progress.cursor.clone();
     }
 
-    /// Whether a range is left to hand out.
+    /// Whether any ranges remain.
     pub fn has_next(&self) -> bool {
         self.cursor.pass < self.passes.len()
     }

@@ -1,8 +1,8 @@
-//! Compares a whole table in one snapshot, without a key or an order.
+//! Compares a whole table by checksums in a single snapshot, without needing a key or a row order.
 //!
 //! Rows are grouped into *buckets* by the hash of their key, which is the whole row in a keyless
-//! table. The first pass adds up the row hashes in each bucket. If some sums differ, a second pass
-//! collects the rows of those buckets, to report them.
+//! table. The first pass sums the row hashes in each bucket. If any checksums differ, a second pass
+//! collects the rows of those buckets in order to report them.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,7 +25,7 @@ const MAX_COLLECTED_ROWS: u64 = 100_000;
 /// The pace is checked after at most this many rows.
 const STEP_ROWS: u64 = 1000;
 
-/// Compares a table by sums of hashes.
+/// Compares a table by checksums, which are sums of row hashes.
 pub struct SumComparison {
     pub(super) table: TablePair,
     pub(super) layout: RowLayout,
@@ -84,7 +84,7 @@ struct RowKey {
 type RowsByKey = BTreeMap<RowKey, Bucket>;
 
 impl SumComparison {
-    /// Compares the tables. `rows` counts the rows that the current pass has read in the source.
+    /// Compares the tables. `rows` counts the rows that the current pass has read upstream.
     ///
     /// # Errors
     /// If a side cannot be read.

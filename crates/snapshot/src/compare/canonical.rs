@@ -1,5 +1,5 @@
-//! Normalises values, so that equal values have equal bytes in all databases. Different values keep
-//! different bytes.
+//! Normalizes values, so that equal values have the same bytes in all databases, while different
+//! values remain distinct.
 
 use std::borrow::Cow;
 

@@ -18,11 +18,11 @@ pub(super) enum Difference {
 /// What a comparison has found in some ranges, or in a whole table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Findings {
-    /// The compared rows of the source.
+    /// The number of upstream rows compared.
     pub source_rows: u64,
-    /// The compared rows of the replica.
+    /// The number of downstream rows compared.
     pub replica_rows: u64,
-    /// The rows that are missing, extra or changed. A comparison by sums may count too few.
+    /// The number of rows that are missing, extra or changed. A checksum comparison may undercount.
     pub wrong_rows: u64,
     /// A line for each of the first wrong rows.
     pub(super) examples: Vec<String>,
@@ -63,12 +63,12 @@ impl Findings {
         ))
     }
 
-    /// Returns `heading`, followed by the keys of the first wrong rows.
+    /// Returns `heading`, followed by the keys of the first differing rows.
     pub fn examples_below(&self, heading: String) -> Vec<String> {
         std::iter::once(heading).chain(self.examples.iter().cloned()).collect()
     }
 
-    /// Describes what no repair can change. The lines contain no keys or values.
+    /// Describes the differences that no repair can fix. The lines contain no keys or values.
     pub fn notes(&self) -> Vec<String> {
         let note = |name: &String| {
             format!("the generated column {} has other values in the destination", backtick(name))

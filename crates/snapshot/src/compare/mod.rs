@@ -1,9 +1,9 @@
-//! Compares a table with its replica, in bounded memory. docs/design/comparing.md explains how.
+//! Compares a table with its replica, in bounded memory. See docs/design/comparing.md.
 //!
 //! - `by_ranges` divides a table into ranges, and `range` compares one of them.
-//! - `by_sums` compares a whole table that has no key on one of the sides.
+//! - `by_sums` compares a whole table by checksums if either side has no usable key.
 //! - `replica_table` reads the replica's definition, which decides between the two.
-//! - `layout` compares rows, and `canonical` gives each value one form.
+//! - `layout` compares rows, and `canonical` normalizes each value.
 //! - `findings` counts the differences, and `progress` lets a comparison resume.
 
 mod by_ranges;
@@ -36,13 +36,13 @@ pub enum Comparison {
     ByRanges(RangeComparison),
     /// They have no common key.
     BySums(SumComparison),
-    /// The replica cannot hold the source's rows, for this reason.
+    /// The replica's definition cannot hold the upstream rows, for the given reason.
     WrongDefinition(String),
 }
 
 impl Comparison {
-    /// Chooses the method by the definitions of both tables. If the source
-    /// `may_have_misplaced_rows`, a search by key would look in the wrong partition, and miss them.
+    /// Chooses the method from the definitions of both tables. If the upstream
+    /// `may_have_misplaced_rows`, a key lookup would search the wrong partition and miss them.
     ///
     /// # Errors
     /// If the replica cannot be read.

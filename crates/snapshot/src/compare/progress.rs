@@ -1,4 +1,4 @@
-//! How far a comparison by ranges has come. This is a stored format.
+//! The progress of a range-based comparison. This format is persisted.
 
 use binlog_types::CommitTs;
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use crate::ranges::Bound;
 
 pub(super) const VERSION: u32 = 1;
 
-/// The result of all ranges before some key. It contains keys, which are user data.
+/// The accumulated result of all ranges before some key. It contains keys, which are user data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CompareProgress {
     pub(super) version: u32,
@@ -17,15 +17,15 @@ pub struct CompareProgress {
     pub(super) cursor: Cursor,
     /// A row counts once for the walk of the source, and once for the walk of the replica.
     pub(super) walked_rows: u64,
-    /// No range was compared at an earlier position.
+    /// The oldest position at which any range was compared.
     pub as_of: CommitTs,
-    /// What the ranges have shown.
+    /// The findings so far.
     pub findings: Findings,
     /// The rows that repairs have written.
     pub repaired_rows: u64,
-    /// Whether some wrong rows were not given to a repair.
+    /// Whether some differing rows were not submitted for repair.
     pub has_skipped_repairs: bool,
-    /// Why the first refused repair was refused.
+    /// The reason for the first rejected repair.
     pub refusal: Option<String>,
 }
 
@@ -41,7 +41,8 @@ pub(super) struct Cursor {
 }
 
 impl CompareProgress {
-    /// Returns the finished work. At the end, this is about the number of rows in the table.
+    /// Returns the amount of work done, in rows. At the end, this approximates the table's row
+    /// count.
     pub fn rows(&self) -> u64 {
         self.walked_rows / 2
     }

@@ -1,4 +1,5 @@
-//! Compares one range: holds the rows of one side, and matches the other side's rows with them.
+//! Compares one range: buffers the rows of one side, and matches the other side's rows against
+//! them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,10 +20,10 @@ const MAX_SURPLUS_BYTES: usize = 16 << 20;
 /// For each key of the replica, a range scans at most this many in the source.
 const NEIGHBOURS_PER_KEY: usize = 4;
 
-/// Connections to the source and to the replica, whose snapshots have the same position.
+/// Connections to the upstream and the replica, with snapshots at the same position.
 #[derive(Debug)]
 pub struct Sides {
-    /// Reads the source.
+    /// Reads the upstream.
     pub source: Side,
     /// Reads the replica.
     pub replica: Side,
@@ -62,7 +63,7 @@ pub(super) enum OtherHalf {
     KeysInSource,
 }
 
-/// A range of which one side is read.
+/// A range that has been read on one side only.
 pub struct HalfReadRange {
     pub(super) table: Arc<KeyedTable>,
     pub(super) page: Page,
@@ -76,9 +77,9 @@ pub struct HalfReadRange {
 pub struct ComparedRange {
     /// The keys of the rows that differ.
     pub wrong_keys: Vec<Vec<Value>>,
-    /// Whether `wrong_keys` lacks a key of the replica that is no value of the source's type.
+    /// Whether `wrong_keys` omits a downstream key that is not a valid value of the upstream type.
     pub has_invalid_key: bool,
-    /// Whether the range was given up. The caller must discard the later ones, and seek again.
+    /// Whether the range was abandoned. The caller must discard the later ranges and seek again.
     pub is_given_up: bool,
     findings: Findings,
     walked_rows: u64,
@@ -122,7 +123,7 @@ impl ComparedRange {
 }
 
 impl HalfReadRange {
-    /// Returns the number of rows that are read.
+    /// Returns the number of rows read so far.
     pub fn rows(&self) -> u64 {
         self.page.rows.len() as u64
     }

@@ -1,6 +1,7 @@
 //! The directory of a backup. Until the backup is complete, its name ends with `.incomplete`.
 //!
-//! A bucket cannot rename. There, `metadata` shows that a backup is complete: it is written last.
+//! Object storage has no rename, so in a bucket `metadata` is written last and marks the backup as
+//! complete.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};

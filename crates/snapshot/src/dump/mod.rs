@@ -1,12 +1,12 @@
-//! Writes a snapshot into a directory or a bucket, in the format of Dumpling.
+//! Writes a snapshot into a directory or a bucket, in Dumpling's format.
 //!
 //! - Several connections read the same snapshot. Each connection reads one table at a time.
-//! - `metadata` has the position of the snapshot in the binlogs. `checksums.json` lists each
-//!   table's rows and files.
+//! - `metadata` records the snapshot's binlog position. `checksums.json` lists each table's rows
+//!   and files.
 //! - The directory gets its final name only when the backup is complete.
 //!
-//! [`Dump`] hands the tables out to the connections. `table_files` writes the rows of one table,
-//! and `directory` writes the definitions and the metadata.
+//! [`Dump`] distributes the tables among the connections. `table_files` writes the rows of one
+//! table, and `directory` writes the definitions and the metadata.
 
 mod directory;
 mod table_files;
@@ -47,7 +47,7 @@ pub struct Dump<'a> {
 }
 
 impl Dump<'_> {
-    /// Writes the definitions and the rows. `reader` has chosen the snapshot.
+    /// Writes the definitions and the rows. `reader` must already be pinned to the snapshot.
     pub async fn write_files(
         &self,
         directory: &mut BackupDirectory,

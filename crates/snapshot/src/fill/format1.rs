@@ -1,7 +1,8 @@
-//! Takes over a fill whose progress has format 1.
+//! Migrates the progress of a fill from format 1, so that the fill can resume.
 //!
-//! Its entries have row numbers, but at most an upper bound, and that only for integer handles. One
-//! walk over the keys finds the missing bounds. The entries have no bytes, so these count as zero.
+//! Format 1 entries have row numbers but no bounds, except for an upper bound with integer handles.
+//! A single scan of the keys finds the missing bounds. The entries have no byte counts either, so
+//! these are taken as zero.
 
 use binlog_database::{OwnTable, Session};
 use binlog_types::CommitTs;

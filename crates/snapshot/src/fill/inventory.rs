@@ -1,4 +1,4 @@
-//! Tells what a fill has written, also after GC has passed its snapshot.
+//! Reports what a fill has written, even after GC has passed its snapshot.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::ranges::Walk;
 
 impl Fill {
-    /// Returns the ids under which [`Fill::written_rows`] lists a table of the source.
+    /// Returns the IDs under which [`Fill::written_rows`] lists an upstream table.
     pub fn parts_of(table: &TableRef) -> Vec<i64> {
         Walk::by_handle(table, &[]).iter().map(Walk::id).collect()
     }
@@ -20,7 +20,7 @@ impl Fill {
     /// Returns how many rows the fill `id` has committed in each table or partition.
     ///
     /// # Errors
-    /// If the destination cannot be read.
+    /// If the downstream cannot be read.
     pub async fn written_rows(
         session: &mut Session,
         own_schema: &str,
@@ -29,7 +29,7 @@ impl Fill {
         ProgressTable::new(session, own_schema, id).rows_by_part(session).await
     }
 
-    /// Counts the rows of a table in the destination, however long that takes.
+    /// Counts the rows of a downstream table, without a timeout.
     ///
     /// # Errors
     /// If the table cannot be read.

@@ -1,4 +1,5 @@
-//! Reads the gaps of one lane, and commits each page with its progress entry.
+//! Reads the ranges of one lane that have not been written yet, and commits each page atomically
+//! with its progress entry.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,10 +1,11 @@
-//! Fills empty tables with the rows of a snapshot of TiDB.
+//! A *fill* is a resumable bulk load of empty tables from a TiDB snapshot.
 //!
-//! `table` divides a table into *lanes*: its partitions, or a few ranges of an integer handle.
-//! `lane` walks one of them, and several writers commit its pages. `progress` saves the range of
-//! each page in the same transaction, so that the next run reads only the gaps.
+//! `table` splits a table into *lanes*: its partitions, or a few ranges of an integer handle.
+//! `lane` scans one of them page by page, and several writers commit the pages. `progress` records
+//! the key range of each page in the same transaction, so that a resumed run reads only the missing
+//! ranges.
 //!
-//! **Invariant:** however often a fill is interrupted, it writes each row once.
+//! **Invariant:** each row is written exactly once, however often a fill is interrupted.
 
 mod format1;
 mod inventory;
@@ -39,12 +40,12 @@ const MAX_ROUNDS: u32 = 3;
 
 impl Fill {
     /// Writes the rows that earlier runs have not written, beginning with the last of `tables`.
-    /// Counts the rows of each table, and fills it again if some are lost. Returns a doubt for each
-    /// table in which the destination has coerced a value.
+    /// Verifies the row count of each table, and refills it if rows were lost. Returns a suspect
+    /// flag for each table in which the downstream has coerced a value.
     ///
     /// # Errors
-    /// If a server fails, or a count stays wrong. The next run resumes the fill, unless GC has
-    /// passed the snapshot.
+    /// If a server fails, or a row count remains wrong. The next run resumes the fill, unless GC
+    /// has passed the snapshot.
     pub async fn run(&self, tables: &[TablePair]) -> Result<Vec<Doubt>, Error> {
         let run = Arc::new(Run::open(self).await?);
         format1::convert(&run, tables).await?;
@@ -73,17 +74,17 @@ impl Fill {
         Ok(tables.iter().filter_map(doubt).collect())
     }
 
-    /// Returns the doubt for the warning of a [`FilledTable`].
+    /// Returns the suspect flag for the warning of a [`FilledTable`].
     pub fn doubt_about_value(&self, target: &TableRef, warning: &str) -> Doubt {
         let reason = format!("the destination cannot store a value unchanged: {warning}");
         doubt_about(target, self.snapshot, DoubtCause::Value, reason)
     }
 
-    /// Returns the tables that the fill `id` has filled and counted. Leaves out the tables that
-    /// somebody has dropped or emptied since.
+    /// Returns the tables that the fill `id` has filled and counted. Omits tables that have since
+    /// been dropped or emptied.
     ///
     /// # Errors
-    /// If the destination cannot be read.
+    /// If the downstream cannot be read.
     pub async fn finished_tables(
         session: &mut Session,
         own_schema: &str,
@@ -97,7 +98,7 @@ impl Fill {
     /// That batch then fails, because it cannot write its progress entry.
     ///
     /// # Errors
-    /// If the destination cannot be written.
+    /// If the downstream cannot be written.
     pub async fn forget(
         session: &mut Session,
         own_schema: &str,

@@ -1,4 +1,4 @@
-//! Shares a limited number of connections, which are opened when they are first needed.
+//! A bounded connection pool that opens its connections lazily.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;

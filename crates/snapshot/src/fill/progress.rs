@@ -1,8 +1,9 @@
-//! The table in the destination that has an entry for each committed page, and a mark for each
-//! finished table.
+//! The downstream progress table of a fill, with an entry for each committed page and a marker for
+//! each finished table.
 //!
-//! An entry has its bounds, and also the number of rows before it in its lane. The snapshot fixes
-//! that number, so it orders the entries and shows the gaps without any comparison of keys.
+//! An entry records its key bounds and the number of rows that precede it in its lane. That number
+//! is fixed by the snapshot, so it orders the entries and reveals the gaps between them without
+//! comparing keys.
 
 use std::collections::BTreeMap;
 
@@ -19,16 +20,16 @@ const COLUMNS: &str = "lane INT, part BIGINT, first_row BIGINT, row_count BIGINT
 const MARK: i64 = -1;
 pub(super) const PAGE_ENTRIES: usize = 10_000;
 
-/// A table of the destination that has all rows of the snapshot.
+/// A downstream table that contains all rows of the snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FilledTable {
-    /// Its database in the destination.
+    /// Its downstream database.
     pub database: String,
-    /// Its name in the destination.
+    /// Its downstream name.
     pub table: String,
     /// The number of its rows.
     pub rows: u64,
-    /// The destination's first warning about a coerced value.
+    /// The first warning from the downstream about a coerced value.
     pub warning: Option<String>,
 }
 

@@ -1,6 +1,6 @@
-//! What the tasks of one run of a fill share: connections, memory and counters.
+//! The resources shared by the tasks of one fill run: connections, memory and counters.
 //!
-//! A task takes a reader, then memory, then a writer, and never the other way round.
+//! A task always acquires them in the same order: a reader, then memory, then a writer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -15,22 +15,22 @@ pub struct Fill {
     pub id: CommitTs,
     /// A TiDB server.
     pub source: MySqlDestination,
-    /// The moment to read. The caller holds TiKV's GC.
+    /// The snapshot timestamp. The caller must hold back TiKV's GC.
     pub snapshot: CommitTs,
     /// The database that has the empty tables.
     pub destination: Destination,
-    /// The schema in the destination for the progress table.
+    /// The downstream schema for the progress table.
     pub own_schema: String,
     /// Connections that write in parallel.
     pub writers: usize,
-    /// Whether somebody else writes to the destination meanwhile. If so, the fill leaves a SQLite
-    /// file unlocked for half of the time, and counts large tables in steps.
+    /// Whether the downstream has concurrent writers. If so, the fill leaves a SQLite file unlocked
+    /// half of the time, and counts large tables in batches.
     pub shares_destination: bool,
-    /// Leave out the columns that a table of the destination lacks.
+    /// Omit the columns that do not exist in the downstream table.
     pub skip_missing_columns: bool,
-    /// How fast to read.
+    /// The read throttle.
     pub pace: Pace,
-    /// The most bytes of values that all runs together may write.
+    /// The maximum number of value bytes that all runs together may write.
     pub max_bytes: Option<u64>,
     /// Counts the rows that are committed, in this run and in earlier ones.
     pub rows: Arc<AtomicU64>,

@@ -1,4 +1,4 @@
-//! Runs a limited number of tasks at once, until one fails.
+//! Runs tasks with bounded concurrency, and stops at the first failure.
 
 use futures::future::BoxFuture;
 use tokio::task::JoinSet;

@@ -49,21 +49,21 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 pub struct Load<'a> {
     /// The backup.
     pub backup: &'a Arc<SelectedBackup>,
-    /// How the backup writes escapes and NULL.
+    /// How the backup encodes escapes and NULL.
     pub form: DumpForm,
     /// The server.
     pub destination: &'a Destination,
-    /// The databases that get another name there.
+    /// The databases that are renamed there.
     pub new_name: NewName<'a>,
     /// Connections that write in parallel.
     pub workers: usize,
-    /// The source compares texts by their bytes, whatever the collation.
+    /// The upstream compares strings bytewise, regardless of their collation.
     pub compares_bytes: bool,
-    /// Whether to translate a table only if the destination refuses its definition. That is needed
-    /// if the DDL after the backup may exist only as text, as in the Go implementation's files.
-    /// See [`binlog_sink::TableMapper::translating_tables`].
+    /// Whether to translate a table only if the downstream rejects its definition. That is needed
+    /// if the DDL after the backup may exist only as text, as in the Go implementation's files. See
+    /// [`binlog_sink::TableMapper::translating_tables`].
     pub keeps_definitions: bool,
-    /// Collects the views, sequences and defaults that the destination does not get.
+    /// Collects the views, sequences and defaults that are not created downstream.
     pub omissions: Doubts,
 }
 

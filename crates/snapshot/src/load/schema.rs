@@ -1,4 +1,4 @@
-//! Creates the databases, tables, views and sequences of a backup in the destination.
+//! Creates the databases, tables, views and sequences of a backup in the downstream.
 
 use std::collections::{BTreeSet, HashSet};
 

@@ -34,7 +34,7 @@ impl SelectedBackup {
     ///
     /// # Errors
     /// [`Error::Backup`], and [`Error::UnknownTimeZone`] if the backup has TIMESTAMPs and does not
-    /// name their zone.
+    /// specify their time zone.
     pub fn read(dir: &Path, selected: &TableFilter, time_zone: &str) -> Result<Self, Error> {
         let mut files = BackupFiles::read(dir)?;
         files.databases.retain(|database| selected.needs_database(&database.name));
@@ -60,7 +60,7 @@ impl SelectedBackup {
             .collect()
     }
 
-    /// Detects how the backup writes escapes and NULL, unless `given` already says so.
+    /// Detects how the backup encodes escapes and NULL, unless `given` already specifies it.
     pub async fn complete_form(self: &Arc<Self>, given: DumpForm) -> Result<DumpForm, Error> {
         if self.files.has_checksums {
             return Ok(given);

@@ -1,4 +1,4 @@
-//! Removes `DEFAULT nextval(…)` from a CREATE TABLE, if the destination lacks the sequence.
+//! Removes `DEFAULT nextval(…)` from a CREATE TABLE, if the sequence does not exist downstream.
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};

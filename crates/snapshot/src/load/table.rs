@@ -1,4 +1,4 @@
-//! The progress tables in the destination, which record how much of a backup is loaded.
+//! The downstream progress tables, which record how much of a backup is loaded.
 //!
 //! Each batch of rows is committed in one transaction with its progress entry. A crash therefore
 //! neither loses nor duplicates rows.
@@ -10,7 +10,7 @@ use binlog_database::{Destination, OwnTable, Session, definitions};
 
 use crate::error::Error;
 
-/// The schema of everything that reparo keeps in a destination.
+/// The schema for all state that reparo keeps downstream.
 pub const SCHEMA: &str = "tidb_binlog_reparo";
 
 /// The state of the last load, its complete files, and its committed batches.
@@ -144,7 +144,7 @@ impl LoadTable {
         numbers.ok_or_else(|| Error::OwnTableUnreadable { row: format!("the result of {sql}") })
     }
 
-    /// Returns the tables of the destination in these databases, as `db.table` in lower case.
+    /// Returns the downstream tables in these databases, as `db.table` in lowercase.
     pub async fn existing_tables(
         &mut self,
         databases: &[String],

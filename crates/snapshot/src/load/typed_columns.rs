@@ -1,4 +1,4 @@
-//! Rewrites the values that a batch has for the columns of one type.
+//! Rewrites the values in a batch that belong to columns of a given type.
 
 use binlog_catalog::internals::{Cursor, split_at_commas};
 use binlog_catalog::sql::{Token, TokenKind, tokens};

@@ -1,5 +1,5 @@
-//! Makes the vectors in the backups of 0.2.0 and earlier loadable. These have a vector's text as a
-//! hexadecimal literal, which TiDB refuses: see `convertToVectorFloat32` in
+//! Makes the vectors in the backups of 0.2.0 and earlier loadable. They store a vector's text as a
+//! hexadecimal literal, which TiDB rejects: see `convertToVectorFloat32` in
 //! <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/types/datum.go>.
 
 use binlog_formats::backup::Batch;

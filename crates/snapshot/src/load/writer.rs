@@ -1,4 +1,4 @@
-//! Writes batches of rows to the destination, over several connections.
+//! Writes batches of rows to the downstream, over several connections.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

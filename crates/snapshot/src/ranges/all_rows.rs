@@ -1,7 +1,7 @@
-//! Reads all rows of a table, in one query if possible.
+//! Reads all rows of a table, in a single query if possible.
 //!
-//! The types inside JSON take further queries, for which a connection is free only between two
-//! pages. So a table with JSON is read page by page in TiDB.
+//! Determining the types inside JSON takes additional queries, and the connection is free for those
+//! only between pages. In TiDB, a table with JSON columns is therefore read page by page.
 
 use binlog_catalog::TableRef;
 use binlog_database::definitions;

@@ -1,4 +1,4 @@
-//! A key in a form that can be saved, and written into a statement.
+//! A key in a form that can be persisted and embedded in a statement.
 
 use binlog_catalog::{Column, Table, Value, tp};
 use binlog_database::{DbKind, literal};

@@ -1,5 +1,5 @@
-//! Counts the rows of a replica in short queries. `FLUSH TABLES WITH READ LOCK` would wait for a
-//! long one, and all writes would wait behind it.
+//! Counts the rows of a replica with short queries. `FLUSH TABLES WITH READ LOCK` would wait for a
+//! long-running query, and all writes would queue behind it.
 
 use binlog_catalog::{TableRef, tp};
 use binlog_database::{DbKind, Session};

@@ -1,7 +1,7 @@
-//! Asks a server for the types that the text of a JSON value does not show: see [`PrintedJson`].
+//! Queries a server for the types that the text form of a JSON value loses: see [`PrintedJson`].
 //!
-//! SQL has no way to read binary JSON. So after a page of rows, further queries select the same
-//! rows by their keys, with a `JSON_TYPE` for each path at which one of them is ambiguous.
+//! SQL cannot return binary JSON. After each page, additional queries therefore select the same
+//! rows by key, with a `JSON_TYPE` for each path that is ambiguous in any of them.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::RangeInclusive;

@@ -1,4 +1,4 @@
-//! Reads the rows that have certain keys.
+//! Looks up rows by key.
 
 use binlog_catalog::{Column, Row, TableRef, Value};
 use binlog_database::{DbKind, literal};

@@ -1,11 +1,12 @@
-//! Reads a table range by range, or by keys, in TiDB, MySQL, MariaDB and SQLite.
+//! Reads a table range by range, or by key, in TiDB, MySQL, MariaDB and SQLite.
 //!
-//! - [`Walk`] cuts a table into pages along a key. A [`Bound`] is the place between two pages.
-//! - [`Lookup`] reads the rows that have certain keys.
+//! - [`Walk`] splits a table into pages by keyset pagination. A [`Bound`] is the boundary between
+//!   two pages.
+//! - [`Lookup`] looks up rows by key.
 //! - [`AllRows`] reads a whole table.
-//! - [`Side`] is the connection that they use, and [`RawRow`] what they return.
+//! - [`Side`] is the connection that they use, and [`RawRow`] is what they return.
 //!
-//! Only the database compares keys, so this module needs to know no collation.
+//! Only the database compares keys, so this module is independent of collations.
 
 mod all_rows;
 mod bound;

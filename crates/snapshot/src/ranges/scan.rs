@@ -1,4 +1,4 @@
-//! Chooses the partitions and the index through which a walk reads a table.
+//! Chooses the partitions and the index for a paginated table scan.
 
 use binlog_catalog::{Index, Row, Table, TableRef};
 use binlog_database::names::backtick;

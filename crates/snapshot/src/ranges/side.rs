@@ -1,4 +1,4 @@
-//! Reads the source or a replica: a server or a SQLite file, at one moment.
+//! Reads a snapshot of the upstream or of a replica, which may be a server or a SQLite file.
 
 use std::borrow::Cow;
 
@@ -19,7 +19,8 @@ use crate::text_rows::{TextRows, parse_value, text};
 const ROW_OVERHEAD_BYTES: usize = 64;
 const VALUE_OVERHEAD_BYTES: usize = 24;
 
-/// The connection to the source or to the replica. Dropping it releases its snapshot and its locks.
+/// The connection to the upstream or to the replica. Dropping it releases its snapshot and its
+/// locks.
 #[derive(Debug)]
 pub enum Side {
     /// MySQL, MariaDB or TiDB.
@@ -50,7 +51,7 @@ impl Side {
         }
     }
 
-    /// Pins all later reads to the present state.
+    /// Pins all later reads to a snapshot of the current state.
     ///
     /// # Errors
     /// If a statement fails.

@@ -1,9 +1,11 @@
-//! Cuts a table into pages along a key. Each page costs about as much as it returns.
+//! Keyset pagination (a *walk*): splits a table into pages along a key, so that the cost of each
+//! page is roughly proportional to its size.
 //!
-//! Where the index gives the order, a page is `WHERE key > … ORDER BY key LIMIT n`. Elsewhere, that
-//! would sort the rest of the table for each page. There, the walk takes the highest of any n keys
-//! as a bound, and then reads all rows up to it. That is correct in whatever order the server
-//! scans, and gives n rows if it scans in the order of the key, as it usually does.
+//! Where the index provides the order, a page is `WHERE key > … ORDER BY key LIMIT n`. Elsewhere,
+//! that query would sort the rest of the table for every page, so the walk instead takes the
+//! highest of any n keys as a bound, and then reads all rows up to it. This is correct regardless
+//! of the server's scan order, and yields n rows if the server scans in key order, as it usually
+//! does.
 
 use std::sync::Arc;
 

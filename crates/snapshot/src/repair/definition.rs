@@ -1,4 +1,4 @@
-//! Reads what a repair must know of the destination's table.
+//! Reads the metadata of the downstream table that a repair needs.
 
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::SqlName as _;

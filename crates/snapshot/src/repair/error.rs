@@ -1,26 +1,26 @@
-//! Why a repair has changed nothing.
+//! Errors that abort a repair without changing anything.
 
 use crate::error::Error;
 
-/// Why a repair has changed nothing.
+/// Why a repair was aborted without changing anything.
 #[derive(Debug, thiserror::Error)]
 pub enum RepairError {
-    /// The destination does not take the source's rows. An operator must help.
+    /// The downstream rejects the upstream rows. Operator intervention is required.
     #[error("{0}")]
     Refused(String),
     /// Only a copy of the whole table can help.
     #[error("{0}")]
     NeedsCopy(String),
-    /// Fewer keys may succeed.
+    /// The batch is too large, and may succeed with fewer keys.
     #[error("the rows that must change together are too large for one transaction")]
     TooLarge,
-    /// Rows must be saved, although the preview has found none.
+    /// Rows must be saved, although the preparation found none to save.
     #[error("the rows have changed since the repair was prepared")]
     Unprepared,
     /// Rows cannot be read.
     #[error(transparent)]
     Read(#[from] Error),
-    /// A statement has failed in the destination.
+    /// A statement has failed downstream.
     #[error(transparent)]
     Destination(#[from] binlog_database::Error),
 }

@@ -1,4 +1,4 @@
-//! Searches the destination for rows that have a unique value which other rows need.
+//! Finds the downstream rows whose unique values conflict with the rows to be written.
 
 use binlog_catalog::{Row, Value};
 use binlog_database::literal;

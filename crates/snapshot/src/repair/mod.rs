@@ -1,7 +1,8 @@
-//! Gives some keys of a replica the rows that the source has, in one transaction.
+//! Row repair: makes a set of keys in a replica match the upstream, in a single transaction.
 //!
-//! `plan` reads both sides through `replica`, and adds the rows that `in_the_way` finds. `replace`
-//! puts old rows into `saved_rows`, and changes them. See `docs/design/repairing.md`.
+//! `plan` reads both sides through `replica`, and adds the conflicting rows that `in_the_way`
+//! finds. `replace` copies the old rows into `saved_rows`, and then modifies them. See
+//! `docs/design/repairing.md`.
 
 mod definition;
 mod error;
@@ -37,11 +38,11 @@ pub struct Repair {
 /// The rows that a repair has written.
 #[derive(Clone, Copy, Debug)]
 pub struct RepairedRows {
-    /// Rows that only the source had.
+    /// Rows that existed only upstream.
     pub inserted: usize,
-    /// Rows that had other values.
+    /// Rows whose values differed.
     pub updated: usize,
-    /// Rows that only the destination had.
+    /// Rows that existed only downstream.
     pub deleted: usize,
 }
 
@@ -53,8 +54,8 @@ impl RepairedRows {
 }
 
 impl Repair {
-    /// Does the slow work while the replication runs: connects, reads the table's definition, and
-    /// looks for rows in the way. `source` may be at any recent position.
+    /// Does the slow work while replication is still running: connects, reads the table's
+    /// definition, and looks for conflicting rows. `source` may be at any recent position.
     pub async fn prepare(
         destination: &Destination,
         table: &TablePair,
@@ -168,7 +169,8 @@ impl Repair {
         }
     }
 
-    /// Rolls back, and frees the locks at once, even if the server is still running a statement.
+    /// Rolls back and releases the locks immediately, even if the server is still executing a
+    /// statement.
     pub async fn abandon(mut self) {
         let session = &mut self.replica.session;
         // Without global kill, TiDB ignores KILL. Closing the connection must do there:

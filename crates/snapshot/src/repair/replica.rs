@@ -1,4 +1,4 @@
-//! Reads the rows of the table under repair, in a form in which they compare with the source's.
+//! Reads the rows of the table under repair, in a form that can be compared with the upstream rows.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

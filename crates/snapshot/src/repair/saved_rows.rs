@@ -1,6 +1,6 @@
-//! Keeps the rows that a repair replaces or deletes, in a table of the destination.
+//! Saves the rows that a repair overwrites or deletes to a separate downstream table.
 //!
-//! The destination copies the values itself, so they need not fit the source's types.
+//! The values are copied within the downstream, so they need not fit the upstream types.
 
 use binlog_catalog::TableRef;
 use binlog_database::names::backtick;
@@ -57,7 +57,7 @@ impl SavedRows {
         session.has_table(&self.schema, &self.name).await
     }
 
-    /// The table's name, as a statement needs it.
+    /// The table's name, quoted for SQL.
     pub fn quoted_name(&self) -> &str {
         &self.quoted_name
     }

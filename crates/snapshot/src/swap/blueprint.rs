@@ -1,4 +1,5 @@
-//! Gives an empty copy the indexes, constraints and options that its table has in the destination.
+//! Gives an empty copy the indexes, constraints and options of the downstream table that it will
+//! replace.
 
 use std::collections::BTreeSet;
 
@@ -17,15 +18,15 @@ use super::session::SwapSession;
 use super::tidb_options;
 use crate::definition::next_auto_increment;
 
-/// How the source defines a table.
+/// The upstream definitions of a table.
 #[derive(Debug)]
 pub struct SourceDefinitions {
     /// The output of SHOW CREATE TABLE.
     pub present: String,
-    /// The same from before the destination has missed a DDL. What the table had then is not the
-    /// user's own, and goes if the source no longer has it.
+    /// The same output from before the downstream missed a DDL. Anything that the table had then
+    /// was not added by the user, and is dropped if it no longer exists upstream.
     pub earlier: Vec<String>,
-    /// Whether a sink has created the destination's table without the source's statement.
+    /// Whether a sink created the downstream table without the upstream CREATE TABLE statement.
     pub is_placeholder: bool,
 }
 
@@ -42,7 +43,7 @@ impl SourceDefinitions {
 /// How a copy relates to the table that it will replace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Blueprint {
-    /// What the user has added to the table, and the copy lacks, such as `column note`.
+    /// User additions to the table that the copy does not preserve, such as `column note`.
     pub lost: Vec<String>,
     /// Whether the copy has the source's columns in place of the table's.
     pub(super) is_redefined: bool,
@@ -96,10 +97,11 @@ impl Definition {
 }
 
 impl Blueprint {
-    /// Adapts `copy`, which is empty and has the source's definition, to `table`.
+    /// Adapts `copy`, which is empty and has the upstream definition, to `table`.
     ///
     /// # Errors
-    /// If the destination fails, or something of the table does not fit the source's columns.
+    /// If the downstream fails, or part of the table's definition is incompatible with the upstream
+    /// columns.
     pub async fn adapt(
         session: &mut SwapSession,
         copy: &TableRef,
@@ -122,7 +124,8 @@ impl Blueprint {
         tailor.run().await
     }
 
-    /// Gives the copy's constraints in `message` the names that they have in the table.
+    /// Replaces the temporary names of the copy's constraints in `message` with their names in the
+    /// table.
     pub fn with_lasting_names(&self, message: &str) -> String {
         let rename = |text: String, check: &Check| text.replace(&check.temporary_name, &check.name);
         self.checks.iter().fold(message.to_owned(), rename)

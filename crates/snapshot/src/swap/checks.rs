@@ -1,7 +1,7 @@
 //! Gives a copy the CHECK constraints of its table, in MySQL and TiDB.
 //!
-//! There, the name of a constraint is unique in its database. So the copy's constraints have other
-//! names until the old table has given up its own.
+//! In these systems a constraint name must be unique within its database, so the copy's constraints
+//! have temporary names until the old table has released the original ones.
 
 use binlog_catalog::sql::backtick;
 use binlog_database::shown_table::{Kind, Part};

@@ -1,21 +1,21 @@
-//! Why a copy cannot take the place of its table.
+//! Why a copy cannot replace its table.
 
 /// What helps if something of the table does not fit its copy.
 pub(super) const ADVICE: &str = "Change or remove that in the destination";
 
-/// An error in the preparation of a swap, or in its last steps.
+/// An error while preparing a swap, or in its final steps.
 #[derive(Debug, thiserror::Error)]
 pub enum SwapError {
-    /// The destination has failed, or has refused a statement.
+    /// The downstream has failed, or has rejected a statement.
     #[error(transparent)]
     Database(#[from] binlog_database::Error),
-    /// Something that belongs to the table cannot stay with it.
+    /// An object attached to the table cannot be preserved.
     #[error("{0}")]
     CannotKeep(String),
-    /// The copy was made for another definition of the table.
+    /// The table's definition has changed since the copy was created.
     #[error("somebody has changed the table's definition in the destination")]
     Redefined,
-    /// Another session is in the way. Contains what the swap waits for.
+    /// Another session blocks the swap. Contains a description of what the swap is waiting for.
     #[error("{0}")]
     Busy(String),
 }

@@ -1,7 +1,8 @@
 //! The steps after the rename: moves the constraints, and keeps or drops the old table.
 //!
-//! The replication needs none of this, and goes on meanwhile. Each step first looks at the
-//! destination, so that all can be repeated after a crash, or after a reader was in the way.
+//! Replication does not depend on these steps, and continues concurrently. Each step inspects the
+//! downstream first, so all of them are idempotent and can be retried after a crash, or after being
+//! blocked by a reader.
 
 use binlog_database::DbKind;
 use binlog_database::names::backtick;
@@ -16,10 +17,10 @@ use super::session::SwapSession;
 /// The errors of MySQL and MariaDB for the DROP of a parent table.
 const IS_PARENT: [u32; 3] = [1217, 1451, 3730];
 
-/// What the last steps of a swap have to tell.
+/// The report from the final steps of a swap.
 #[derive(Debug, Default)]
 pub struct SwapReport {
-    /// What does not work as before the swap.
+    /// What no longer works as it did before the swap.
     pub problems: Vec<String>,
     /// What works, but has changed.
     pub notes: Vec<String>,

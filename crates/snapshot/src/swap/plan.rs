@@ -1,4 +1,4 @@
-//! Checks that a swap can keep all that belongs to a table, and writes its steps.
+//! Checks that a swap can preserve all objects attached to a table, and plans its steps.
 
 use std::collections::BTreeSet;
 
@@ -23,12 +23,12 @@ pub struct Keep {
     pub database: String,
     /// The table's name there.
     pub name: String,
-    /// True: keep it unless it is empty and has the copy's definition. False: keep it only if the
-    /// copy lacks something of it, see [`Blueprint::lost`].
+    /// True: keep the table unless it is empty and has the copy's definition. False: keep it only
+    /// if it has something that the copy is missing (see [`Blueprint::lost`]).
     pub for_its_rows: bool,
 }
 
-/// A table, its copy, and what is slow to find out about them.
+/// A table, its copy, and the metadata about them that is slow to obtain.
 #[derive(Debug)]
 pub struct SwapPlanner<'a> {
     session: &'a mut SwapSession,
@@ -42,11 +42,11 @@ pub struct SwapPlanner<'a> {
 }
 
 impl<'a> SwapPlanner<'a> {
-    /// Checks that `copy` can replace `table`. Both must be in the same database, and nobody may
-    /// write to the copy meanwhile.
+    /// Checks that `copy` can replace `table`. Both must be in the same database, and the copy must
+    /// have no concurrent writers.
     ///
     /// # Errors
-    /// If the destination fails, or a swap would lose something.
+    /// If the downstream fails, or a swap would lose something.
     pub async fn check(
         session: &'a mut SwapSession,
         copy: &'a TableRef,
@@ -76,7 +76,7 @@ impl<'a> SwapPlanner<'a> {
     /// this before writing to that copy.
     ///
     /// # Errors
-    /// If the destination fails.
+    /// If the downstream fails.
     pub async fn clear(session: &mut SwapSession, copy: &TableRef) -> Result<(), SwapError> {
         if matches!(session.kind(), DbKind::MySql | DbKind::MariaDb) {
             session.run(&format!("DROP TRIGGER IF EXISTS {}", TableName::of(copy))).await?;
@@ -175,10 +175,10 @@ impl<'a> SwapPlanner<'a> {
         keys.iter().filter(|key| key.parent.matches(&self.name)).count()
     }
 
-    /// Looks for what would hold up the swap after its rename has begun. Changes nothing.
+    /// Checks for anything that would block the swap once its rename has started. Read-only.
     ///
     /// # Errors
-    /// [`SwapError::Busy`] if a reader is in the way.
+    /// [`SwapError::Busy`] if a reader would block it.
     pub async fn expect_no_reader(&mut self) -> Result<(), SwapError> {
         match self.session.kind() {
             // MySQL's RENAME locks the children itself. SQLite's readers block nobody.
@@ -221,10 +221,10 @@ impl<'a> SwapPlanner<'a> {
         self.session.run(&format!("ALTER TABLE {copy} COMMENT = {comment}")).await
     }
 
-    /// Writes the steps for the table as it is now. This takes only a few short queries.
+    /// Plans the steps for the table's current state. This takes only a few short queries.
     ///
     /// # Errors
-    /// If the destination fails, or the table has changed since the check.
+    /// If the downstream fails, or the table has changed since the check.
     pub async fn plan(mut self, keep: &Keep) -> Result<Swap, SwapError> {
         let TableName { database, name: copy } = TableName::of(self.copy);
         let mut old = OldTable {

@@ -1,5 +1,4 @@
-//! Reads definitions and runs DDL, whatever the server's settings, and without a long wait for
-//! locks.
+//! Reads definitions and runs DDL regardless of the server's settings, and without long lock waits.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -21,7 +20,7 @@ const LOCK_WAIT_TIMEOUT: u32 = 1205;
 const DEADLOCK: u32 = 1213;
 const INTERRUPTED: u32 = 1317;
 
-/// A connection to the destination for the steps of a swap.
+/// A connection to the downstream for the steps of a swap.
 #[derive(Debug)]
 pub struct SwapSession {
     pub(super) sql: Session,
@@ -40,7 +39,7 @@ impl SwapSession {
     /// Connects.
     ///
     /// # Errors
-    /// If the destination cannot be opened.
+    /// If the downstream cannot be opened.
     pub async fn open(destination: &Destination) -> Result<Self, Error> {
         let sql = Session::open(destination).await?;
         Ok(SwapSession { sql, destination: destination.clone() })

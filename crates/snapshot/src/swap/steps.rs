@@ -1,4 +1,4 @@
-//! The saved steps of a swap, and how they run.
+//! The persisted steps of a swap, and their execution.
 
 use binlog_database::error_class::{ErrorClass, classify};
 use binlog_database::{DbKind, Error};
@@ -28,12 +28,12 @@ pub struct Swap {
     pub(super) old_table: Option<Box<OldTable>>,
 }
 
-/// How the first part of a swap has ended.
+/// The outcome of the first phase of a swap.
 #[derive(Debug)]
 pub enum SwapOutcome {
     /// The copy has the table's name.
     Done {
-        /// The error of each trigger that could not be created again.
+        /// The error for each trigger that could not be recreated.
         problems: Vec<String>,
         /// False if some TiDB servers may not know the new name yet.
         is_confirmed: bool,
@@ -43,10 +43,10 @@ pub enum SwapOutcome {
 }
 
 impl Swap {
-    /// Renames the tables and moves the triggers. Nobody may write to the table meanwhile.
+    /// Renames the tables and moves the triggers. The table must have no concurrent writers.
     ///
     /// # Errors
-    /// If that may be half done.
+    /// If these steps may have been partially applied.
     pub async fn run(&self, session: &mut SwapSession) -> Result<SwapOutcome, SwapError> {
         let copy = TableName::new(&self.database, &self.copy);
         if session.kind() == DbKind::Sqlite {
@@ -69,11 +69,11 @@ impl Swap {
         Ok(SwapOutcome::Done { problems, is_confirmed })
     }
 
-    /// Whether the table and the copy still have their names. Takes back a half-done rename. In
-    /// TiDB, a rename may still be waiting in the queue.
+    /// Whether the table and the copy still have their original names. Reverts a partially applied
+    /// rename. In TiDB, a rename may still be waiting in the DDL queue.
     ///
     /// # Errors
-    /// If the destination fails.
+    /// If the downstream fails.
     pub async fn is_untouched(&self, session: &mut SwapSession) -> Result<bool, SwapError> {
         let copy = TableName::new(&self.database, &self.copy);
         // This waits for a RENAME that has locked the copy, and fails if that has succeeded.
@@ -132,10 +132,11 @@ impl Swap {
         Ok(problems)
     }
 
-    /// Moves the constraints, and keeps or drops the old table. The table may be written meanwhile.
+    /// Moves the constraints, and keeps or drops the old table. The table may be written
+    /// concurrently.
     ///
     /// # Errors
-    /// If a reader is in the way, or the destination is unavailable. Call this again then.
+    /// If a reader blocks it, or the downstream is unavailable. The caller should then retry.
     pub async fn finish(&self, session: &mut SwapSession) -> Result<SwapReport, SwapError> {
         match &self.old_table {
             Some(old_table) => old_table.retire(session).await,

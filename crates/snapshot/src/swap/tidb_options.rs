@@ -1,4 +1,4 @@
-//! Chooses the table options for a copy that has the source's columns, in a TiDB destination.
+//! Chooses the table options for a copy that has the upstream columns, in a TiDB downstream.
 
 use std::collections::BTreeMap;
 

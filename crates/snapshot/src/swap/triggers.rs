@@ -1,4 +1,4 @@
-//! Reads the triggers of a table in MySQL or MariaDB, and creates them again.
+//! Reads the triggers of a table in MySQL or MariaDB, and recreates them.
 
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_database::{Error, definitions, literal};
