@@ -1,6 +1,7 @@
 //! Encodes values as bytes, for keys and for rows in temporary files.
 //!
-//! The bytes must stay as they are: the order and the digest of an interrupted undo depend on them.
+//! The encoding must remain stable, because the order and the digest of an interrupted undo depend
+//! on it.
 
 use binlog_catalog::{JsonBinary, Row, TimeKind, Value};
 use bytes::{Buf, BufMut, Bytes};
@@ -144,7 +145,7 @@ pub fn take_u8(input: &mut Bytes) -> Option<u8> {
     input.try_get_u8().ok()
 }
 
-/// Appends a number as four bytes, which sort as the numbers do.
+/// Appends a number as four bytes, in an order-preserving encoding.
 pub fn put_u32(out: &mut Vec<u8>, number: u32) {
     out.put_u32(number);
 }
@@ -154,7 +155,7 @@ pub fn take_u32(input: &mut Bytes) -> Option<u32> {
     input.try_get_u32().ok()
 }
 
-/// Appends a number as eight bytes, which sort as the numbers do.
+/// Appends a number as eight bytes, in an order-preserving encoding.
 pub fn put_u64(out: &mut Vec<u8>, number: u64) {
     out.put_u64(number);
 }
@@ -169,7 +170,7 @@ pub(crate) fn take_bytes(input: &mut Bytes) -> Option<Bytes> {
     (len <= input.len()).then(|| input.split_to(len))
 }
 
-/// Returns about how many bytes a row takes in memory.
+/// Returns the approximate size of a row in memory, in bytes.
 pub fn row_size(row: &Row) -> usize {
     let heap_bytes = |value: &Option<Value>| match value {
         Some(Value::Text(bytes) | Value::Bytes(bytes)) => bytes.len(),

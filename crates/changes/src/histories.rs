@@ -1,4 +1,4 @@
-//! Sorts changes by their rows, so that a reader gets the history of one row after the other.
+//! Sorts changes by row, so that a reader receives the history of each row in turn.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::PathBuf;
@@ -31,16 +31,16 @@ pub struct KeyedChange<'a> {
     pub after: Option<&'a Row>,
 }
 
-/// What the caller knows about a change, besides its images.
+/// The caller's metadata for a change, in addition to its row images.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChangeLabel {
     /// Its transaction.
     pub record: RecordId,
-    /// Comes back as [`HistoryEntry::tag`].
+    /// Returned as [`HistoryEntry::tag`].
     pub tag: u8,
-    /// Comes back as [`HistoryEntry::link`].
+    /// Returned as [`HistoryEntry::link`].
     pub link: u64,
-    /// Whether its row is followed from now on.
+    /// Whether its row is tracked from this change on.
     pub is_selected: bool,
 }
 
@@ -51,7 +51,8 @@ pub struct HistoryEntry {
     pub record: RecordId,
     /// The tag with which it was added.
     pub tag: u8,
-    /// A number by which the caller ties changes of several rows. 0 from [`RowHistories::add`].
+    /// An ID by which the caller links changes to different rows. 0 for changes from
+    /// [`RowHistories::add`].
     pub link: u64,
     /// `None`: the row is inserted.
     pub before: Option<Image>,
@@ -61,8 +62,8 @@ pub struct HistoryEntry {
     pub is_first: bool,
 }
 
-/// The changes of the followed rows. It may also have changes of other rows, and from before a row
-/// was followed.
+/// The changes of the tracked rows. It may also contain changes of other rows, and changes from
+/// before a row was tracked.
 #[derive(Debug)]
 pub struct RowHistories {
     /// The definitions that the images refer to.
@@ -89,8 +90,8 @@ impl RowHistories {
         }
     }
 
-    /// Adds a change, in stream order. With `follow`, its row is followed from now on. Keys are
-    /// equal only if their values are identical.
+    /// Adds a change, in stream order. With `follow`, its row is tracked from this change on. Keys
+    /// are equal only if their values are identical.
     pub fn add(
         &mut self,
         record: RecordId,
@@ -107,7 +108,7 @@ impl RowHistories {
         Ok(())
     }
 
-    /// Adds a change under a key that the caller has made, in stream order.
+    /// Adds a change under a key that the caller has computed, in stream order.
     pub fn add_keyed(
         &mut self,
         table: &TableRef,
@@ -144,7 +145,7 @@ impl RowHistories {
     }
 
     /// Calls `each` for all changes: by table, by key, and then in stream order. The order does not
-    /// depend on the memory.
+    /// depend on the memory limit.
     pub fn for_each<E: From<Error>>(
         &mut self,
         mut each: impl FnMut(&TableVersions, HistoryEntry) -> Result<(), E>,

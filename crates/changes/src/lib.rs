@@ -1,17 +1,20 @@
-//! Reduces the changes of rows to one change for each key, within a memory limit.
+//! Reduces row changes to one change per key, in bounded memory.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! - [`NetChangeBuilder`] keeps the first and the last image of each row. `reparo diff` and
-//!   `reparo check` need both images.
-//! - [`LastImages`] keeps only the last image, so that a restore writes each row once.
-//! - [`RowHistories`] keeps every change, sorted by row. An undo must know which transaction
-//!   changed which column.
-//! - [`Sorter`] sorts any bytes by their keys.
+//! A range of binlogs is in commit order and may be much larger than memory, but its consumers need
+//! the changes grouped by row. The crate provides four collectors:
 //!
-//! All four spill rows that exceed the memory `limits` to temporary files, as sorted `runs`.
-//! `codec` encodes the rows, and `versions` knows which columns identify a row. `equal_values`
-//! compares keys as the database does.
+//! - [`NetChangeBuilder`] keeps the first and the last image of each row. `reparo diff` and `reparo
+//!   check` need both images.
+//! - [`LastImages`] keeps only the last image, so that a restore writes each row once.
+//! - [`RowHistories`] keeps every change, sorted by row, because an undo must know which
+//!   transaction changed which column.
+//! - [`Sorter`] sorts arbitrary key-value pairs.
+//!
+//! All four work like an external merge sort: rows that exceed the memory `limits` are spilled to
+//! temporary files as sorted `runs`. `codec` encodes the rows, and `versions` tracks which columns
+//! identify a row. `equal_values` compares keys as the database does.
 
 pub mod codec;
 pub mod equal_values;

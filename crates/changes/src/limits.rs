@@ -5,7 +5,7 @@ use std::path::PathBuf;
 /// The memory limit for rows, and the directory for the rows that exceed it.
 #[derive(Clone, Debug)]
 pub struct MemoryLimits {
-    /// Above about this many bytes, rows go to temporary files.
+    /// The approximate memory usage above which rows are spilled to temporary files.
     pub max_bytes: usize,
     /// The directory for temporary files.
     pub temp_dir: PathBuf,

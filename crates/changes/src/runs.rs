@@ -1,8 +1,8 @@
-//! Sorted runs: the one way in which changes wait in temporary files.
+//! Sorted runs: the single mechanism by which changes are spilled to temporary files.
 //!
-//! When its memory is full, a collector writes its entries in the order of their keys, as one
-//! *run*. A [`Merge`] later reads all runs together. It returns the entries of a key one after the
-//! other, from the oldest run to the newest.
+//! When a collector reaches its memory limit, it writes its entries in key order as one *run*. A
+//! [`Merge`] later merges all runs, and returns the entries for each key consecutively, from the
+//! oldest run to the newest.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

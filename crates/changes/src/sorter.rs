@@ -29,7 +29,8 @@ impl Place {
     }
 }
 
-/// A stable external sort. Input that is already sorted takes linear time, and makes one run.
+/// A stable external sort. Input that is already sorted takes linear time, and produces a single
+/// run.
 #[derive(Debug)]
 pub struct Sorter {
     max_bytes: usize,
@@ -69,7 +70,7 @@ impl Sorter {
     }
 
     /// Calls `each` with the key and the value of all entries: by key, and then in the order in
-    /// which they were added. The entries stay, so this can be repeated.
+    /// which they were added. The entries are retained, so this can be called repeatedly.
     pub fn for_each<E: From<Error>>(
         &mut self,
         mut each: impl FnMut(&[u8], &[u8]) -> Result<(), E>,

@@ -1,4 +1,4 @@
-//! The versions that tables have in a range, with the columns that identify their rows.
+//! The versions of the table definitions in a range, with the columns that identify their rows.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -43,7 +43,7 @@ impl TableVersion {
         out
     }
 
-    /// Returns the [`row_key`](Self::row_key) of each row that a change concerns, with its images
+    /// Returns the [`row_key`](Self::row_key) of each row that a change affects, with its images
     /// before and after it. An update of the key deletes one row, and inserts another.
     pub fn changed_rows<'a>(
         &self,
@@ -90,8 +90,8 @@ impl TableVersion {
         self.identity_columns.iter().all(|index| matches!(row.get(*index), Some(Some(_))))
     }
 
-    /// Whether the same columns identify rows in both versions. Only then can a row be followed
-    /// from one to the other.
+    /// Whether the same columns identify rows in both versions. Only then can a row be tracked from
+    /// one to the other.
     pub fn same_identity(&self, other: &TableVersion) -> bool {
         let columns = |version: &TableVersion| -> Option<Vec<(i64, u8)>> {
             let column =

@@ -1,11 +1,12 @@
-//! Which texts TiDB's collations take for equal.
+//! Determines which strings are equal under TiDB's collations.
 //!
-//! TiDB strips trailing spaces if the collation pads, and then weighs each character by itself:
-//! <https://github.com/pingcap/tidb/tree/ad01574a71b3/util/collate>. No rule of Unicode gives these
-//! weights, so they come from lists, which `collations/generate.py` describes.
+//! TiDB strips trailing spaces if the collation pads, and then weighs each character independently:
+//! <https://github.com/pingcap/tidb/tree/ad01574a71b3/util/collate>. The weights cannot be derived
+//! from any Unicode rule, so they come from lookup tables, which `collations/generate.py`
+//! describes.
 //!
-//! The lists have the weights of MySQL. Only TiDB takes `[` and `\` for equal in `gbk_chinese_ci`.
-//! Here they differ, which is the safe mistake: the database refuses the second row.
+//! The tables contain MySQL's weights. Only TiDB treats `[` and `\` as equal in `gbk_chinese_ci`.
+//! Here they are distinct, which errs on the safe side: the database rejects the second row.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -17,7 +18,7 @@ const SUPPLEMENTARY: u32 = 0x1_0000;
 /// Bytes that are not UTF-8 get weights from here on, above the weights in the lists.
 const FIRST_INVALID_BYTE: u32 = 0x20_0000;
 
-/// A way to compare texts.
+/// A way to compare strings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the variants are named after MySQL's collations")]
 pub enum Collation {
@@ -77,7 +78,7 @@ impl Collation {
         out.extend_from_slice(&[0; 3]);
     }
 
-    /// Calls `put` with each code point that `character` is taken for: `A` for `ä`.
+    /// Calls `put` with each code point that `character` folds to, such as `A` for `ä`.
     pub fn weigh(self, character: char, mut put: impl FnMut(u32)) {
         let code = self.code_of(character);
         match self.list().and_then(|list| list.0.get(&code)) {

@@ -1,7 +1,8 @@
-//! Encodes values so that their bytes are equal if and only if the database takes them for equal.
+//! Encodes values so that their encodings are equal if and only if the database considers the
+//! values equal.
 //!
-//! The bytes depend on the value, not on the width of its column. Integers sort by their value.
-//! The order of an interrupted undo depends on these bytes, so they must stay as they are.
+//! The encoding depends on the value, not on the width of its column, and integers sort
+//! numerically. It must remain stable, because the order of an interrupted undo depends on it.
 
 mod collation;
 #[cfg(test)]
@@ -28,7 +29,7 @@ enum Tag {
     Json,
 }
 
-/// Which differences between the values of a column do not count.
+/// The equality semantics of a column: which differences between its values are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Equality {
     collation: Collation,
@@ -38,7 +39,7 @@ pub struct Equality {
 }
 
 impl Equality {
-    /// All differences count.
+    /// No difference is ignored.
     pub const EXACT: Equality =
         Equality { collation: Collation::Bytes, prefix: None, ignores_sign_of_zero: false };
 
@@ -49,17 +50,17 @@ impl Equality {
         Equality { collation, prefix, ignores_sign_of_zero: true }
     }
 
-    /// The same in a cluster that ignores collations.
+    /// The same comparison for a cluster that ignores collations.
     pub fn without_collation(self) -> Self {
         Equality { collation: Collation::Bytes, ..self }
     }
 
-    /// Whether the collation may ignore something of this value.
+    /// Whether the collation may fold or ignore part of this value.
     pub fn folds(self, value: Option<&Value>) -> bool {
         matches!(value, Some(Value::Text(text)) if self.collation.folds(text))
     }
 
-    /// Appends the encoding of a value. No encoding is the beginning of another.
+    /// Appends the encoding of a value. The encoding is prefix-free.
     pub fn put(self, out: &mut Vec<u8>, ty: &ColumnType, value: Option<&Value>) {
         let Some(value) = value else { return out.push(Tag::Absent as u8) };
         match value {
@@ -133,7 +134,7 @@ pub fn key_index(table: &Table) -> Option<&Index> {
     unique.filter(has_key).min_by_key(|index| !index.primary)
 }
 
-/// Cuts a string as `TruncateIndexValue` does, in
+/// Truncates a string as `TruncateIndexValue` does, in
 /// <https://github.com/pingcap/tidb/blob/ad01574a71b3/tablecodec/tablecodec.go>.
 pub fn first_characters<'a>(bytes: &'a [u8], ty: &ColumnType, count: usize) -> &'a [u8] {
     if bytes.len() <= count || matches!(ty.charset.as_str(), "binary" | "ascii") {

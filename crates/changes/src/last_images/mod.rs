@@ -90,7 +90,7 @@ impl LastImages {
     }
 
     /// Collects the changes of a transaction. Returns steps for the changes that cannot be
-    /// collected. Such a change either lacks values that only the destination has, or must be
+    /// collected. Such a change is either missing values that exist only downstream, or must be
     /// applied in its original order.
     pub fn add_transaction(&mut self, mut transaction: Transaction) -> Result<Vec<Step>, Error> {
         let mut steps = Steps::new(&transaction);

@@ -110,7 +110,7 @@ impl TableImages {
     }
 
     /// Whether the change has all the values needed to write its row. If not, some values exist
-    /// only in the destination.
+    /// only downstream.
     pub fn is_complete(&self, kind: &ChangeKind) -> bool {
         let has_all = |row: &Row| {
             self.writable_columns.iter().all(|index| matches!(row.get(*index), Some(Some(_))))
