@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_cluster::{EmbeddedCluster, Oracle, PdClient, Registry};
-use binlog_pull::{SchemaSource, TikvSchema};
+use binlog_pump_client::{SchemaSource, TikvSchema};
 use binlog_types::{ClusterId, SystemClock};
 use tokio::time::timeout;
 

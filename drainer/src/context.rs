@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_cluster::{Import, ImportTask, RunningNode};
-use binlog_monitor::{Disk, FirstCopyProgress, Sample};
 use binlog_mysql_server::Clients;
-use binlog_pull::{Member, SkippedCommits, StreamStatus};
+use binlog_pump_client::{Member, SkippedCommits, StreamStatus};
+use binlog_replica_sync::{FirstCopyStatus, PauseRequest, TableStates};
 use binlog_sink::Doubts;
-use binlog_source::{Leases, SourceOptions};
+use binlog_status_page::{Disk, FirstCopyProgress, Sample};
 use binlog_types::{ClockHandle, CommitTs, Doubt, DoubtCause, Ts};
-use binlog_upkeep::{FirstCopyStatus, PauseRequest, TableStates};
+use binlog_upstream::{Leases, SourceOptions};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use binlog_selection::RouteError;
-use binlog_source::Failure;
+use binlog_filter::RouteError;
 use binlog_types::{CommitTs, utc};
+use binlog_upstream::Failure;
 
 use crate::relay::error::RelayError;
 
@@ -27,7 +27,7 @@ pub enum Error {
     },
     /// The data directory cannot be locked.
     #[error(transparent)]
-    DataDir(#[from] binlog_disk::DirLockError),
+    DataDir(#[from] binlog_fs::DirLockError),
     /// The drainer cannot listen on its address.
     #[error("cannot listen on {addr}: {source}")]
     Listen {
@@ -97,7 +97,7 @@ pub enum Error {
     },
     /// The stream of events from the pumps ended with an error.
     #[error(transparent)]
-    StreamFailed(#[from] binlog_pull::Error),
+    StreamFailed(#[from] binlog_pump_client::Error),
     /// The relay log cannot be used.
     #[error(transparent)]
     Relay(#[from] RelayError),

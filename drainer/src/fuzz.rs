@@ -3,7 +3,7 @@
 #[path = "../../fuzz/drive.rs"]
 pub(crate) mod drive;
 
-use binlog_pull::ReaderState as _;
+use binlog_pump_client::ReaderState as _;
 use binlog_types::{ClusterId, NodeId};
 
 use crate::reader_state::{AcceptSettings, ReaderStateFile};

@@ -17,9 +17,9 @@
 //! position that the heartbeat publishes tells the pumps which binlogs to retain.
 //! [`Drainer::start`] and [`Drainer::run_until`] show the startup and shutdown order.
 //!
-//! `fetch` and `apply` are in `replication`, and use the filters and routes of `binlog_selection`.
+//! `fetch` and `apply` are in `replication`, and use the filters and routes of `binlog_filter`.
 //! With a relay log, `apply` first writes the events to `relay`. `membership` talks to the
-//! registry, and `serving` handles HTTP and gRPC. With `-source`, `binlog_upkeep` performs replica
+//! registry, and `serving` handles HTTP and gRPC. With `-source`, `binlog_replica_sync` performs replica
 //! maintenance: table copies, consistency checks and repair. With `-mysql-addr`,
 //! `binlog_mysql_server` serves the MySQL binlog. All tasks share one `context`, which holds the
 //! `settings`.
@@ -49,7 +49,7 @@ mod serving;
 mod settings;
 mod upkeep_context;
 
-pub use binlog_selection::{FilterRule, MigrateRule, Route, SourceName};
+pub use binlog_filter::{FilterRule, MigrateRule, Route, SourceName};
 pub use error::Error;
 pub use process::main;
 pub use relay::RelayError;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use binlog_catalog::{ChangeKind, Event};
 use binlog_cli::RuntimeMetrics;
-use binlog_database::{NotApplied, StatementKind, StatementObserver};
-use binlog_pull::ReceiveObserver;
+use binlog_pump_client::ReceiveObserver;
+use binlog_sql_client::{NotApplied, StatementKind, StatementObserver};
 use binlog_types::{ClockHandle, CommitTs, NodeId};
 use prometheus::{
     Encoder as _, Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter,

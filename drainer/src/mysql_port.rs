@@ -5,8 +5,8 @@ use std::sync::Arc;
 use binlog_mysql_server::{
     BinlogFiles, BinlogWriter, Context as ServerContext, Port, PortSettings,
 };
-use binlog_source::Source;
 use binlog_types::CommitTs;
+use binlog_upstream::Source;
 
 use crate::context::Context;
 use crate::error::{Error, refuse};

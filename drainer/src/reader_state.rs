@@ -7,8 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use binlog_cluster::NodeStatus;
-use binlog_disk::replace_file;
-use binlog_pull::{LastSeenStore, ReaderState};
+use binlog_fs::replace_file;
+use binlog_pump_client::{LastSeenStore, ReaderState};
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, StoreUuid};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -109,7 +109,7 @@ impl FileContent {
         };
         let content: FileContent = match fs::read(path) {
             Ok(bytes) => {
-                binlog_disk::checksum::verify(&bytes).map_err(|e| unreadable(e.to_string()))?;
+                binlog_fs::checksum::verify(&bytes).map_err(|e| unreadable(e.to_string()))?;
                 serde_json::from_slice(&bytes).map_err(|e| unreadable(e.to_string()))?
             }
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => FileContent::default(),
@@ -196,7 +196,7 @@ impl ReaderStateFile {
         })
     }
 
-    /// The value of [`binlog_pull::StreamOptions::trims_after`].
+    /// The value of [`binlog_pump_client::StreamOptions::trims_after`].
     pub(crate) fn trims_after(&self) -> CommitTs {
         self.content.lock().trims_after.map_or(CommitTs::MAX, CommitTs::new)
     }
@@ -321,7 +321,7 @@ impl ReaderStateFile {
         let mut new_content = self.content.lock().clone();
         change(&mut new_content);
         let text = serde_json::to_string_pretty(&new_content).map_err(|e| e.to_string())?;
-        replace_file(&self.path, binlog_disk::checksum::add_to_json(&text).as_bytes())
+        replace_file(&self.path, binlog_fs::checksum::add_to_json(&text).as_bytes())
             .map_err(|e| format!("cannot write {}: {e}", self.path.display()))?;
         *self.content.lock() = new_content;
         Ok(())

@@ -7,7 +7,7 @@ use std::time::Duration;
 use binlog_cli::tls::Handshake;
 use binlog_cli::{HostPort, hostname};
 use binlog_cluster::{Action, NodeState};
-use binlog_disk::DirLock;
+use binlog_fs::DirLock;
 use binlog_types::{NodeId, SystemClock};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};

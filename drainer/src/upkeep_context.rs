@@ -1,11 +1,11 @@
-//! Connects replica maintenance (`binlog_upkeep`) to the running drainer.
+//! Connects replica maintenance (`binlog_replica_sync`) to the running drainer.
 
 use std::sync::Arc;
 
-use binlog_pull::{ConnectOptions, Member, StreamOptions};
+use binlog_pump_client::{ConnectOptions, Member, StreamOptions};
+use binlog_replica_sync::{Context as UpkeepContext, Replication, Settings};
 use binlog_sink::Doubts;
 use binlog_types::CommitTs;
-use binlog_upkeep::{Context as UpkeepContext, Replication, Settings};
 use futures::future::BoxFuture;
 
 use crate::context::Context;
@@ -40,7 +40,7 @@ pub(crate) fn upkeep_context(context: &Arc<Context>) -> Option<Arc<UpkeepContext
 /// Releases replica maintenance's hold on TiKV's GC, unless the next run needs it.
 pub(crate) async fn release_gc(context: &Arc<Context>) {
     if let Some(context) = upkeep_context(context) {
-        binlog_upkeep::release_gc(&context).await;
+        binlog_replica_sync::release_gc(&context).await;
     }
 }
 

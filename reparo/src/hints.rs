@@ -174,7 +174,7 @@ fn for_missing_port(args: &[OsString], error: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use binlog_database::MySqlDestination;
+    use binlog_sql_client::MySqlDestination;
 
     use super::*;
 
@@ -211,8 +211,8 @@ mod tests {
         let server =
             MySqlDestination { host: "tidb".into(), port: MYSQL_PORT, ..Default::default() };
         let source = std::io::Error::from(std::io::ErrorKind::ConnectionRefused).into();
-        let refused =
-            binlog_database::Error::Connect { destination: server.to_string(), source }.to_string();
+        let refused = binlog_sql_client::Error::Connect { destination: server.to_string(), source }
+            .to_string();
         let hint = |line, error: &str| String::from_iter(for_failure(&args(line), error));
         let found = hint("rescue -live root@tidb/shop -yes", &refused);
         assert!(found.ends_with("rescue -live mysql://root@tidb:4000/shop -yes"), "{found}");

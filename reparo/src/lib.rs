@@ -40,12 +40,12 @@ mod rescue;
 mod settings;
 mod terminal;
 
-pub use binlog_changes::MemoryLimits;
 pub use binlog_inspect::{
     Activity, ActivitySettings, BackupWindow, ChangeFormat, DdlSummary, DiffReport, DiffSettings,
     FollowedKey, LookSettings, LookSummary, TransactionSummary, Window, deletes_rows,
     end_of_interval, start_of_interval,
 };
+pub use binlog_net_changes::MemoryLimits;
 pub use binlog_restore::{
     BackupReport, BackupSettings, CopiedTable, DestinationSettings, DrillReport, DrillSettings,
     Plan, ProveReport, ProveSettings, RestoreSettings, TableChanges, TableComparison,

@@ -5,10 +5,10 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use binlog_catalog::Event;
-use binlog_changes::MemoryLimits;
 use binlog_inspect::{
     Activity, ActivityLimits, ActivitySettings, DiffReport, DiffSettings, LookSettings, LookSummary,
 };
+use binlog_net_changes::MemoryLimits;
 use binlog_restore::{
     BackupReport, BackupSettings, DrillReport, DrillSettings, Plan, ProveReport, ProveSettings,
     RestoreSettings, TableCopyReport, TableCopySettings,

@@ -8,9 +8,9 @@ use std::process::ExitCode;
 use binlog_cli::{
     EarlyExit, LogTo, error_text, init_terminal_logging, shutdown_signal, version_text,
 };
-use binlog_database::Destination;
 use binlog_inspect::{LookSummary, bytes_text};
 use binlog_restore::{DrillReport, TableCopy, allow_if_harmless};
+use binlog_sql_client::Destination;
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::advice::flashback::{advice_for_losses, announce_flashback};
 use binlog_task::bookkeeping::action_log::{ActionLog, ActionOutcome, last_entry};
@@ -44,7 +44,7 @@ const VERBOSE_CRATES: [&str; 9] = [
     "binlog_restore",
     "binlog_inspect",
     "binlog_snapshot",
-    "binlog_changes",
+    "binlog_net_changes",
     "binlog_range",
 ];
 

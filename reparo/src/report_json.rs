@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use binlog_accidents::{Accident, Undone};
+use binlog_anomaly::{Accident, Undone};
 use binlog_inspect::incidents::incident_json;
 use binlog_inspect::{
     Activity, Authorship, DdlSummary, LoggedStatement, TransactionSummary, UpdateGroup,

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use binlog_cli::text::wrapped;
-use binlog_database::Destination;
 use binlog_rescue::{
     Cluster, GroupAnswers, Listing, Question, Request, RescueSettings, Verdict, group_lines,
     is_wrong_password, preview,
 };
+use binlog_sql_client::Destination;
 use binlog_task::Context;
 use binlog_task::bookkeeping::action_log::{ActionLog, ActionOutcome};
 

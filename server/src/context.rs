@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use binlog_archive::History;
 use binlog_cluster::{JobRequests, NodeState, Registry, RunningNode};
-use binlog_monitor::{Disk, Peer, Sample, StoreReport};
-use binlog_saving::CopyStore;
+use binlog_saved_copies::CopyStore;
+use binlog_status_page::{Disk, Peer, Sample, StoreReport};
 use binlog_storage::Store;
 use binlog_types::{ClockHandle, ClusterId, CommitTs, JobId, SchemaVersion, Ts};
 use parking_lot::Mutex;

@@ -19,7 +19,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use binlog_cli::{HostPort, hostname};
-use binlog_disk::{DirLock, DirLockError, FileLock, create_dir, replace_file};
+use binlog_fs::{DirLock, DirLockError, FileLock, create_dir, replace_file};
 use binlog_types::NodeId;
 
 use crate::Error;

@@ -24,7 +24,7 @@ pub enum Error {
     },
     /// The data directory cannot be locked.
     #[error(transparent)]
-    DataDirLock(#[from] binlog_disk::DirLockError),
+    DataDirLock(#[from] binlog_fs::DirLockError),
     /// Another pump used this name before, and drainers may still need binlogs that only that pump
     /// has.
     #[error(

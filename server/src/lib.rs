@@ -54,7 +54,7 @@ mod writing;
 pub mod internals;
 
 pub use binlog_cli::raise_open_files;
-pub use binlog_monitor::FreeSpace;
+pub use binlog_status_page::FreeSpace;
 pub use error::Error;
 pub use process::main;
 pub use retention::free_space::SpaceProbe;

@@ -70,7 +70,7 @@ pub(crate) struct Shared {
     db: RwLock<Option<Arc<Db>>>,
     /// The directory of a temporary store. This field is declared after `db`, so that the directory
     /// outlives the database.
-    pub(crate) temporary_dir: Option<binlog_disk::ScratchDir>,
+    pub(crate) temporary_dir: Option<binlog_fs::ScratchDir>,
 }
 
 impl Shared {

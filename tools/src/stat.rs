@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use binlog_archive::History;
 use binlog_proto::store::{GapInfo, HelloResponse, StatsResponse};
-use binlog_pull::PumpClient;
+use binlog_pump_client::PumpClient;
 use binlog_range::{ClusterAccess, Pumps, RunningPumps, StoreDir};
 use binlog_types::{Ts, utc};
 

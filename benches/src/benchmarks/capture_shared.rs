@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use binlog_catalog::{ChangeKind, Event, Start, TableFilter, Transaction};
-use binlog_pull::{EventStream, Member, StreamOptions};
+use binlog_pump_client::{EventStream, Member, StreamOptions};
 use binlog_types::{NodeId, Range};
 
 use super::capture::{ROUND, ROW_BYTES, ROWS_PER_TRANSACTION, wait_for_watermark};

@@ -9,7 +9,7 @@ use binlog_cluster::{PdClient, TikvClient};
 use binlog_proto::binlog::pump_client::PumpClient as WriteClient;
 use binlog_proto::binlog::{Binlog, BinlogType, WriteBinlogReq};
 use binlog_proto::saved::State;
-use binlog_pull::PumpClient;
+use binlog_pump_client::PumpClient;
 use binlog_types::{SchemaVersion, TableId, TlsConfig, Ts};
 use prost::Message as _;
 use tokio::time::sleep;

@@ -6,7 +6,6 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use binlog_cluster::{EmbeddedCluster, NodeKind};
-use binlog_database::MySqlDestination;
 use binlog_proto::binlog::pump_client::PumpClient;
 use binlog_proto::binlog::{Binlog, WriteBinlogReq};
 use binlog_proto::store::store_client::StoreClient;
@@ -14,6 +13,7 @@ use binlog_proto::store::{HelloRequest, PutSchemaRequest, ScanRequest};
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, RunningPumps, Source};
 use binlog_reparo::{DestinationSettings, RestoreSettings};
 use binlog_server::Pump;
+use binlog_sql_client::MySqlDestination;
 use binlog_types::{ByteSize, CommitTs};
 use bytes::Bytes;
 use futures::stream::{StreamExt as _, TryStreamExt as _};
@@ -201,7 +201,7 @@ impl Site {
         let source = Source::Pumps { running: RunningPumps::Registered, stores: Vec::new() };
         let cluster = ClusterAccess { cluster_dir: self.cluster_dir(), ..ClusterAccess::default() };
         let bounds = Bounds { after, through: Some(through), ..Bounds::default() };
-        let database = binlog_database::Destination::MySql(MySqlDestination {
+        let database = binlog_sql_client::Destination::MySql(MySqlDestination {
             host: "127.0.0.1".to_owned(),
             port: server.port(),
             user: "root".to_owned(),

@@ -13,7 +13,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use binlog_disk::FileLock;
+use binlog_fs::FileLock;
 use binlog_types::{ClusterId, NodeId, Ts};
 use rand::Rng as _;
 use serde::{Deserialize, Serialize};

@@ -32,7 +32,7 @@ pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
 ///
 /// ```
 /// let dir = tempfile::tempdir()?;
-/// binlog_disk::replace_file(&dir.path().join("state.json"), b"{}")?;
+/// binlog_fs::replace_file(&dir.path().join("state.json"), b"{}")?;
 /// # Ok::<(), std::io::Error>(())
 /// ```
 ///

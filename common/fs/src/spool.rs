@@ -19,7 +19,7 @@ pub fn private_temp_dir(parent: &Path, prefix: &str) -> io::Result<tempfile::Tem
 /// ```
 /// use std::io::Read;
 ///
-/// let mut spool = binlog_disk::Spool::new(&std::env::temp_dir());
+/// let mut spool = binlog_fs::Spool::new(&std::env::temp_dir());
 /// spool.append(b"first ")?;
 /// let mut second = spool.append(b"second")?;
 /// drop(spool);

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 
-use binlog_disk::{Span, Spool};
+use binlog_fs::{Span, Spool};
 
 /// The read buffers of a merge share this many bytes.
 const BUFFER_BYTES: usize = 16 << 20;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use binlog_disk::{Span, Spool};
+use binlog_fs::{Span, Spool};
 
 use crate::error::Error;
 use crate::limits::MemoryLimits;

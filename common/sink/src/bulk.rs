@@ -2,7 +2,7 @@
 //! would.
 
 use binlog_catalog::{Row, Table, TableRef};
-use binlog_database::{DbKind, Session};
+use binlog_sql_client::{DbKind, Session};
 use binlog_types::CommitTs;
 
 use crate::dml::statement::{insert_head, push_row, push_value};

@@ -4,11 +4,11 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use binlog_database::error_class::{
+use binlog_sql_client::error_class::{
     ErrorClass, advice, classify, exceeded_transaction_limit, server_code,
 };
-use binlog_database::server_identity::LostCommits;
-use binlog_database::shorten_sql;
+use binlog_sql_client::server_identity::LostCommits;
+use binlog_sql_client::shorten_sql;
 use binlog_types::CommitTs;
 
 use crate::refusal;
@@ -43,10 +43,10 @@ impl fmt::Display for ErrorLocation {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The database cannot be reached, or a statement of a [`Session`](binlog_database::Session)
+    /// The database cannot be reached, or a statement of a [`Session`](binlog_sql_client::Session)
     /// failed.
     #[error(transparent)]
-    Database(#[from] binlog_database::Error),
+    Database(#[from] binlog_sql_client::Error),
     /// A statement that applies an event failed.
     #[error("{location}: {source}{}; statement: {statement}", advice(source))]
     Statement {
@@ -258,7 +258,7 @@ pub enum Error {
         /// The file.
         path: PathBuf,
         /// The mismatch, with the suggested remedy.
-        mismatch: binlog_disk::checksum::Mismatch,
+        mismatch: binlog_fs::checksum::Mismatch,
     },
     /// The contents of a savepoint file are not a checkpoint.
     #[error("savepoint {path}, line {line}: {reason}")]

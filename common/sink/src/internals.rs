@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use binlog_catalog::Transaction;
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 
 use crate::ddl::dialect::Dialect;
 use crate::dml::batch::Batch;

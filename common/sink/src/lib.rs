@@ -65,7 +65,7 @@ pub mod internals;
 
 pub use binlog_formats::files::UploadOptions;
 // The settings of reparo's library have these types, and its users name them here.
-pub use binlog_database::{Destination, MySqlDestination};
+pub use binlog_sql_client::{Destination, MySqlDestination};
 pub use checkpoint::checkpoint_of_row;
 pub use ddl::existing_table::existing_table_doubt;
 pub use ddl::partition::definition::partition_clause_with;

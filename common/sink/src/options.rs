@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use binlog_database::{MySqlDestination, StatementObserver};
+use binlog_sql_client::{MySqlDestination, StatementObserver};
 use binlog_types::{ClusterId, CommitTs};
 
 use crate::RecycleBin;

@@ -8,7 +8,7 @@
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange};
-use binlog_database::error_class::server_code;
+use binlog_sql_client::error_class::server_code;
 use sqlx::mysql::MySqlDatabaseError;
 
 /// Whether the destination refuses a statement for good, because of the table that it changes.

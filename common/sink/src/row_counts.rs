@@ -2,7 +2,7 @@
 //! without fetching them.
 
 use binlog_catalog::{Row, TableRef, Value};
-use binlog_database::{DbKind, Session};
+use binlog_sql_client::{DbKind, Session};
 
 use crate::Error;
 use crate::dml::statement;

@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use binlog_catalog::{Ddl, Event, SequenceValue};
-use binlog_database::writer::Writer;
-use binlog_database::{DbKind, Destination};
+use binlog_sql_client::writer::Writer;
+use binlog_sql_client::{DbKind, Destination};
 use binlog_types::{CommitTs, Doubt, JobId, RecordId, TableId};
 
 use crate::doubts::{Doubts, Place};

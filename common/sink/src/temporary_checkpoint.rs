@@ -1,6 +1,6 @@
 //! The checkpoint of a secondary sink that temporarily runs alongside the main replication sink.
 
-use binlog_database::{Destination, Error, OwnTable, Session};
+use binlog_sql_client::{Destination, Error, OwnTable, Session};
 
 use crate::options::SinkOptions;
 

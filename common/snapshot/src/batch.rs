@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use binlog_database::Session;
 use binlog_sink::Error;
+use binlog_sql_client::Session;
 
 /// The most attempts per batch, for example after deadlocks. A single attempt may wait several
 /// minutes if the server is down.

@@ -9,10 +9,10 @@ use binlog_catalog::sql::backtick;
 use binlog_catalog::{
     ChangeKind, Chunk, Ddl, Event, Row, RowChange, SchemaChange, Table, TableRef, Transaction,
 };
-use binlog_changes::codec::row_size;
 use binlog_cli::time_left;
-use binlog_database::{Destination, Session, StatementOutcome};
+use binlog_net_changes::codec::row_size;
 use binlog_sink::{MapperError, Sink, SinkOptions, SinkQueue, TableMapper};
+use binlog_sql_client::{Destination, Session, StatementOutcome};
 use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;

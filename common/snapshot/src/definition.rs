@@ -2,8 +2,8 @@
 
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
 use binlog_catalog::{Ddl, SchemaChange};
-use binlog_database::shown_literals::with_executable_literals;
-use binlog_database::shown_table::{Kind, Part, ShownTable};
+use binlog_sql_client::shown_literals::with_executable_literals;
+use binlog_sql_client::shown_table::{Kind, Part, ShownTable};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, stable_hash};
 
 /// Rewrites `create_table`, the output of SHOW CREATE TABLE, to create the table `copy`. `copy`

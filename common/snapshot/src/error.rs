@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use binlog_database::error_class::server_code;
+use binlog_sql_client::error_class::server_code;
 
 /// An error of this crate.
 #[derive(Debug, thiserror::Error)]
@@ -133,7 +133,7 @@ impl Error {
         Error::CopyFailed { source: source.into() }
     }
 
-    pub(crate) fn live(source: binlog_database::Error) -> Self {
+    pub(crate) fn live(source: binlog_sql_client::Error) -> Self {
         Error::Live(source.into())
     }
 }

@@ -6,12 +6,12 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use binlog_bucket::Location;
 use binlog_catalog::{TableFilter, Value};
-use binlog_database::writer::Writer;
-use binlog_database::{Destination, MySqlDestination, Session};
 use binlog_formats::backup::DumpForm;
+use binlog_object_store::Location;
 use binlog_sink::Doubts;
+use binlog_sql_client::writer::Writer;
+use binlog_sql_client::{Destination, MySqlDestination, Session};
 use binlog_testkit::{Mariadb, ServerKind, SqlServer, TidbSnapshots};
 use binlog_types::{CommitTs, Ts};
 

@@ -7,10 +7,10 @@ mod schema;
 mod tests;
 
 use binlog_catalog::{Row, TableRef};
-use binlog_database::error_class::server_code;
-use binlog_database::names::mysql_table;
-use binlog_database::{DbKind, MySqlDestination, SessionId, Watchdog, definitions, opening};
 use binlog_sink::{RowPattern, row_counts};
+use binlog_sql_client::error_class::server_code;
+use binlog_sql_client::names::mysql_table;
+use binlog_sql_client::{DbKind, MySqlDestination, SessionId, Watchdog, definitions, opening};
 use binlog_types::CommitTs;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Connection as _, Row as _};
@@ -59,7 +59,10 @@ impl SnapshotReader {
     pub async fn connect(server: &MySqlDestination) -> Result<Self, Error> {
         let connected = opening::open(server).await;
         let (connection, session) = connected.map_err(|source| {
-            Error::live(binlog_database::Error::Connect { destination: server.to_string(), source })
+            Error::live(binlog_sql_client::Error::Connect {
+                destination: server.to_string(),
+                source,
+            })
         })?;
         let mut reader = SnapshotReader {
             connection,
@@ -70,7 +73,7 @@ impl SnapshotReader {
             position: None,
             is_prepared_for_pages: false,
         };
-        let version = reader.fetch(&format!("SELECT {}", binlog_database::VERSION)).await?;
+        let version = reader.fetch(&format!("SELECT {}", binlog_sql_client::VERSION)).await?;
         reader.kind = DbKind::of_version(&first_text(version).unwrap_or_default());
         for variable in ["net_write_timeout", "wait_timeout"] {
             if let Err(error) =
@@ -374,7 +377,7 @@ impl SnapshotReader {
 }
 
 fn with_statement(sql: &str) -> impl Fn(sqlx::Error) -> Error {
-    move |source| Error::live(binlog_database::Error::in_statement(sql)(source))
+    move |source| Error::live(binlog_sql_client::Error::in_statement(sql)(source))
 }
 
 fn first_text(rows: Vec<Vec<Option<String>>>) -> Option<String> {

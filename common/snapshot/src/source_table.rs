@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use binlog_catalog::{TableFilter, TableRef};
-use binlog_database::names::{backtick, mysql_table};
+use binlog_sql_client::names::{backtick, mysql_table};
 
 use crate::definition::has_ttl;
 use crate::error::Error;

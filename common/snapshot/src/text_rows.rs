@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use binlog_catalog::{Column, Row, Table, TableRef, Value, tp};
-use binlog_database::names::backtick;
-use binlog_database::{DbKind, Watchdog, literal};
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::{DbKind, Watchdog, literal};
 use futures::stream::BoxStream;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use sqlx::mysql::{MySqlConnection, MySqlRow};
@@ -62,7 +62,7 @@ impl<'a> TextRows<'a> {
     }
 
     fn error(&self, source: sqlx::Error) -> Error {
-        Error::live(binlog_database::Error::in_statement(&self.statement)(source))
+        Error::live(binlog_sql_client::Error::in_statement(&self.statement)(source))
     }
 
     async fn next_checked(&mut self) -> sqlx::Result<Option<MySqlRow>> {

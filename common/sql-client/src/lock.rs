@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use binlog_disk::FileLock;
+use binlog_fs::FileLock;
 use tokio::time::{Instant, sleep};
 
 use crate::error::Error;

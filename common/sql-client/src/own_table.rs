@@ -9,8 +9,8 @@ use crate::session::Session;
 /// unavailable, so their statements must be idempotent.
 ///
 /// ```no_run
-/// # use binlog_database::{OwnTable, Session};
-/// # async fn example(session: &mut Session) -> Result<(), binlog_database::Error> {
+/// # use binlog_sql_client::{OwnTable, Session};
+/// # async fn example(session: &mut Session) -> Result<(), binlog_sql_client::Error> {
 /// const NOTES: OwnTable = OwnTable::new("tidb_binlog", "notes", "id INT PRIMARY KEY, note TEXT");
 ///
 /// NOTES.create(session).await?;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::{Ddl, Event, Transaction};
-use binlog_database::Destination;
 use binlog_sink::{Checkpoint, Sink, SinkQueue, TableMapper};
+use binlog_sql_client::Destination;
 use binlog_types::{CommitTs, SchemaVersion, StartTs};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -163,7 +163,7 @@ impl<'a> Applier<'a> {
         tracing::info!(
             %commit_ts,
             database = ddl.schema,
-            statement = %binlog_database::shorten_sql(&ddl.query),
+            statement = %binlog_sql_client::shorten_sql(&ddl.query),
             "applying a DDL"
         );
         let unsure = self.unsure && !self.has_run_ddl;

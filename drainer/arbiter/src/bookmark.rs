@@ -5,8 +5,8 @@
 //! - whether a message at the checkpoint's own commit_ts was applied, because several transactions
 //!   can share a commit_ts.
 
-use binlog_database::{OwnTable, Session};
 use binlog_sink::Error;
+use binlog_sql_client::{OwnTable, Session};
 use binlog_types::CommitTs;
 
 use crate::settings::Settings;

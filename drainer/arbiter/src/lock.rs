@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use binlog_database::{Destination, Session, lock_file};
-use binlog_disk::FileLock;
+use binlog_fs::FileLock;
+use binlog_sql_client::{Destination, Session, lock_file};
 
 use crate::error::Error;
 use crate::settings::Settings;
@@ -31,7 +31,7 @@ impl Lock {
             return lock.map(|lock| Lock::File { _lock: lock }).ok_or(Error::Locked { topic });
         }
         let unavailable =
-            |error: binlog_database::Error| Error::DestinationUnavailable(error.into());
+            |error: binlog_sql_client::Error| Error::DestinationUnavailable(error.into());
         let mut session = Session::open(&settings.destination).await.map_err(unavailable)?;
         let name = format!("tidb_binlog_arbiter_{}", settings.sink.cluster_id);
         if !session.lock(&name, WAIT_SECONDS, IDLE_SECONDS).await.map_err(unavailable)? {

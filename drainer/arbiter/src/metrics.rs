@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use binlog_catalog::{ChangeKind, Event};
 use binlog_cli::RuntimeMetrics;
-use binlog_database::{NotApplied, StatementKind, StatementObserver};
+use binlog_sql_client::{NotApplied, StatementKind, StatementObserver};
 use binlog_types::{ClockHandle, CommitTs};
 use prometheus::core::Collector;
 use prometheus::process_collector::ProcessCollector;

@@ -4,9 +4,9 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use binlog_cli::HostPort;
-use binlog_database::{Destination, MySqlDestination};
 use binlog_kafka::{ClientSettings, Consumer};
 use binlog_sink::SinkOptions;
+use binlog_sql_client::{Destination, MySqlDestination};
 use binlog_types::{ClusterId, CommitTs, Range, parse_zone};
 use jiff::tz::TimeZone;
 use serde_json::Value;

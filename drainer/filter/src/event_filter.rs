@@ -7,7 +7,7 @@
 use std::collections::HashSet;
 
 use binlog_catalog::{ChangeKind, Event, TableFilter, Transaction, Value};
-use binlog_pull::{EventFilter, filter_event};
+use binlog_pump_client::{EventFilter, filter_event};
 use binlog_sink::{LOOPBACK_MARK_SCHEMA, LOOPBACK_MARK_TABLE};
 use binlog_types::CommitTs;
 

@@ -5,8 +5,8 @@ use std::io;
 use std::path::Path;
 
 use binlog_formats::mysql_binlog::{FileReader, GtidSet, Position, file_name, file_numbers};
-use binlog_query::error::{SqlError, SqlResult};
-use binlog_query::result::{
+use binlog_mysql_query::error::{SqlError, SqlResult};
+use binlog_mysql_query::result::{
     Column, NOT_FIXED_DECIMALS, Relation, Type, Value, collation, flag, tp,
 };
 use tokio::task::spawn_blocking;

@@ -3,10 +3,10 @@
 //! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_binary_resultset.html>.
 
 use binlog_formats::mysql_binlog::event::put_counted;
-use binlog_query::SqlError;
-use binlog_query::charset::Charset;
-use binlog_query::result::{Type, flag, tp};
-use binlog_query::tree::Literal;
+use binlog_mysql_query::SqlError;
+use binlog_mysql_query::charset::Charset;
+use binlog_mysql_query::result::{Type, flag, tp};
+use binlog_mysql_query::tree::Literal;
 use bytes::{Buf as _, BufMut as _};
 
 use super::wire::{Fields, malformed};

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::packed::unpack_json;
 use binlog_catalog::{Table, TableKind, TableRef};
-use binlog_query::charset::Collation;
-use binlog_query::schema::{Definer, RequiredMetadata, Schema};
-use binlog_query::{SqlError, SqlResult};
+use binlog_mysql_query::charset::Collation;
+use binlog_mysql_query::schema::{Definer, RequiredMetadata, Schema};
+use binlog_mysql_query::{SqlError, SqlResult};
 use binlog_sink::mysql_binlog::Definitions;
-use binlog_source::{Failure, Schema as SourceSchema};
 use binlog_types::{TableId, Ts};
+use binlog_upstream::{Failure, Schema as SourceSchema};
 use serde::Deserialize;
 
 use crate::context::Context;

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use binlog_cli::tls::Handshake;
 use binlog_sink::mysql_binlog::{Numbering, saved_numbering};
-use binlog_source::Failure;
 use binlog_types::TlsConfig;
+use binlog_upstream::Failure;
 use rcgen::{CertificateParams, DnType, KeyPair};
 
 const CERTIFICATE_FILE: &str = "mysql-cert.pem";
@@ -45,7 +45,7 @@ fn create(certificate_file: &Path, key_file: &Path) -> Result<(), Box<dyn std::e
     let mut fields = CertificateParams::default();
     fields.distinguished_name.push(DnType::CommonName, "TiDB Binlog drainer");
     let certificate = fields.self_signed(&key)?;
-    Ok(binlog_disk::replace_shared_file(certificate_file, certificate.pem().as_bytes())?)
+    Ok(binlog_fs::replace_shared_file(certificate_file, certificate.pem().as_bytes())?)
 }
 
 /// Never replaces a file, because it may have the operator's own key.
@@ -55,7 +55,7 @@ fn read_or_create_key(file: &Path) -> Result<KeyPair, Box<dyn std::error::Error>
         return Ok(key.map_err(|_| "it has no usable key. Move it away to get a new one")?);
     }
     let key = KeyPair::generate()?;
-    binlog_disk::replace_file(file, key.serialize_pem().as_bytes())?;
+    binlog_fs::replace_file(file, key.serialize_pem().as_bytes())?;
     Ok(key)
 }
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use binlog_catalog::sql::backtick;
 use binlog_formats::mysql_binlog::event::put_counted;
-use binlog_query::charset::{Charset, Collation};
-use binlog_query::result::{Column, Type, Value, collation};
-use binlog_query::tree::{Show, ShowFilter, ShowKind, Statement, TableName};
-use binlog_query::{SqlError, parse};
+use binlog_mysql_query::charset::{Charset, Collation};
+use binlog_mysql_query::result::{Column, Type, Value, collation};
+use binlog_mysql_query::tree::{Show, ShowFilter, ShowKind, Statement, TableName};
+use binlog_mysql_query::{SqlError, parse};
 use bytes::BufMut as _;
 use tokio::time::timeout;
 

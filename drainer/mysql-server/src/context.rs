@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use binlog_cli::HostPort;
 use binlog_cluster::Oracle;
-use binlog_selection::Routes;
+use binlog_filter::Routes;
 use binlog_sink::mysql_binlog::{Tail, VirtualColumns};
 use binlog_types::{ByteSize, ClockHandle, CommitTs, TlsConfig};
 use tokio::sync::watch;

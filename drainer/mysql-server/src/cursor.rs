@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::io;
 
-use binlog_query::SqlError;
+use binlog_mysql_query::SqlError;
 use tokio::time::timeout;
 
 use super::wire::{

@@ -3,9 +3,9 @@
 #[path = "../../../fuzz/drive.rs"]
 mod drive;
 
-use binlog_query::charset::Charset;
-use binlog_query::parse;
-use binlog_query::result::Type;
+use binlog_mysql_query::charset::Charset;
+use binlog_mysql_query::parse;
+use binlog_mysql_query::result::Type;
 
 use super::prepared::PreparedStatement;
 use super::wire::Fields;

@@ -13,7 +13,7 @@
 //! authenticates the client. A `connection` then reads each command:
 //!
 //! - `dump` streams the binlog files.
-//! - `binlog_query` parses SQL, and the `session` executes it against the upstream, the `catalog`,
+//! - `binlog_mysql_query` parses SQL, and the `session` executes it against the upstream, the `catalog`,
 //!   the `binary_logs` or the `processes`, and writes the result to a `reply`.
 //! - `prepared` holds prepared statements, whose rows a client can fetch from a `cursor`.
 //!
@@ -49,7 +49,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_cli::tls::{self, Handshake};
-use binlog_query::charset::Charset;
+use binlog_mysql_query::charset::Charset;
 use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::oneshot;
@@ -58,7 +58,7 @@ use tokio::time::{sleep, timeout};
 
 use self::connection::Connection;
 
-use binlog_source::{Failure, Source};
+use binlog_upstream::{Failure, Source};
 
 use self::login::Tls;
 use self::server::Server;

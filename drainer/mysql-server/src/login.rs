@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use binlog_cli::tls::{Connection, Handshake};
 use binlog_formats::mysql_binlog::event::SERVER_VERSION;
-use binlog_query::SqlError;
-use binlog_query::charset::Collation;
+use binlog_mysql_query::SqlError;
+use binlog_mysql_query::charset::Collation;
 use bytes::BufMut as _;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 use ring::rand::{SecureRandom as _, SystemRandom};

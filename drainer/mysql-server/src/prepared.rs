@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use binlog_query::charset::Charset;
-use binlog_query::tree::{Literal, Statement};
-use binlog_query::{SqlError, parse};
+use binlog_mysql_query::charset::Charset;
+use binlog_mysql_query::tree::{Literal, Statement};
+use binlog_mysql_query::{SqlError, parse};
 
 use super::binary_values::{ParameterType, wrong_arguments};
 use super::cursor::Cursor;

@@ -1,8 +1,8 @@
 //! The statements and commands about the port's own connections.
 
-use binlog_monitor::ClientReport;
-use binlog_query::SqlError;
-use binlog_query::result::{Column, NOT_FIXED_DECIMALS, Relation, Type, collation, flag, tp};
+use binlog_mysql_query::SqlError;
+use binlog_mysql_query::result::{Column, NOT_FIXED_DECIMALS, Relation, Type, collation, flag, tp};
+use binlog_status_page::ClientReport;
 use binlog_types::CommitTs;
 
 use super::server::Server;

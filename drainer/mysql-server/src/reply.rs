@@ -4,9 +4,9 @@
 use std::borrow::Cow;
 
 use binlog_formats::mysql_binlog::event::{put_counted, put_length};
-use binlog_query::SqlError;
-use binlog_query::charset::{Charset, Collation};
-use binlog_query::result::{Column, Relation, Type, Value, tp};
+use binlog_mysql_query::SqlError;
+use binlog_mysql_query::charset::{Charset, Collation};
+use binlog_mysql_query::result::{Column, Relation, Type, Value, tp};
 use bytes::BufMut as _;
 
 use super::binary_values::put_value;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_sink::mysql_binlog::Tail;
-use binlog_source::{Failure, Source};
 use binlog_types::SchemaVersion;
+use binlog_upstream::{Failure, Source};
 use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::time::{Instant, timeout};
 

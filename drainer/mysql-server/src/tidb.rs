@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use binlog_catalog::meta::JobStep;
-use binlog_database::MySqlDestination;
-use binlog_database::connection::Connection;
-use binlog_database::error_class::server_code;
 use binlog_snapshot::SnapshotReader;
-use binlog_source::Failure;
+use binlog_sql_client::MySqlDestination;
+use binlog_sql_client::connection::Connection;
+use binlog_sql_client::error_class::server_code;
+use binlog_upstream::Failure;
 use futures::FutureExt as _;
 use tokio::time::{Instant, timeout};
 

@@ -1,7 +1,7 @@
 //! Limits the memory held by locally computed results that slow clients have not yet read.
 
-use binlog_query::result::{Relation, Value};
-use binlog_query::{SqlError, SqlResult};
+use binlog_mysql_query::result::{Relation, Value};
+use binlog_mysql_query::{SqlError, SqlResult};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 pub(super) struct UnsentResults {

@@ -5,9 +5,9 @@ use std::io;
 use std::time::Duration;
 
 use binlog_cli::tls::Connection;
-use binlog_query::SqlError;
-use binlog_query::charset::Charset;
-use binlog_source::Failure;
+use binlog_mysql_query::SqlError;
+use binlog_mysql_query::charset::Charset;
+use binlog_upstream::Failure;
 use bytes::{Buf as _, BufMut as _};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::{Destination, Session};
 use binlog_sink::{Doubts, RecycleBin, SinkOptions};
 use binlog_snapshot::{Fill, Pace};
-use binlog_source::{Failure, Schema, Source};
+use binlog_sql_client::{Destination, Session};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
+use binlog_upstream::{Failure, Schema, Source};
 use tokio::time::{Instant, sleep};
 
 use super::schema_cache::SchemaCache;

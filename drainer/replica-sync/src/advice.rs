@@ -1,7 +1,7 @@
 //! Tells the operator why a table remains inconsistent, and which command will fix it.
 
 use binlog_cli::shell_word;
-use binlog_monitor::TableReport;
+use binlog_status_page::TableReport;
 use binlog_types::{Doubt, DoubtCause};
 
 use super::access::Access;

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Event, Start};
-use binlog_database::Session;
+use binlog_filter::Routes;
 use binlog_proto::store::{Selection, TablePattern, TableSelection};
-use binlog_pull::{EventBatch, EventFilter, EventStream, Member, StreamOptions};
-use binlog_selection::Routes;
+use binlog_pump_client::{EventBatch, EventFilter, EventStream, Member, StreamOptions};
 use binlog_sink::{Checkpoint, Sink, SinkOptions, TemporaryCheckpoint};
-use binlog_source::Failure;
+use binlog_sql_client::Session;
 use binlog_types::{CommitTs, Doubt};
+use binlog_upstream::Failure;
 use tokio::time::{Instant, timeout};
 
 use super::access::Access;
@@ -246,7 +246,7 @@ impl Feed {
                 Err(_) => None,
             };
             // The table may have moved to a new pump.
-            if error.as_ref().is_some_and(binlog_pull::Error::is_lack_of_records)
+            if error.as_ref().is_some_and(binlog_pump_client::Error::is_lack_of_records)
                 && let Some(Err(why)) = access.context.replication.discover_pumps().await
             {
                 return Err(Failure::Transient(why));

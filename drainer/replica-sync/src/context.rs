@@ -4,11 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use binlog_cluster::{PdClient, Registry};
-use binlog_monitor::FirstCopyProgress;
-use binlog_pull::{Member, StreamOptions};
+use binlog_pump_client::{Member, StreamOptions};
 use binlog_sink::Doubts;
-use binlog_source::{Leases, Source, SourceOptions};
+use binlog_status_page::FirstCopyProgress;
 use binlog_types::{ClockHandle, CommitTs, NodeId};
+use binlog_upstream::{Leases, Source, SourceOptions};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};

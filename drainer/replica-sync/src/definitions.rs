@@ -4,16 +4,16 @@
 use binlog_catalog::ddl::{creation_order, rename_tables};
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, TableRef};
-use binlog_database::Session;
-use binlog_database::names::{backtick, mysql_table};
-use binlog_selection::Routes;
+use binlog_filter::Routes;
 use binlog_sink::{Sink, SinkOptions};
 use binlog_snapshot::{
     SnapshotReader, copy_statement, ddl_of, dead_foreign_key_note, make_executable,
     next_auto_increment, with_own_check_names,
 };
-use binlog_source::{Failure, Schema};
+use binlog_sql_client::Session;
+use binlog_sql_client::names::{backtick, mysql_table};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
+use binlog_upstream::{Failure, Schema};
 
 use super::access::Access;
 

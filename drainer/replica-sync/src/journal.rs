@@ -13,8 +13,8 @@ mod selection;
 use std::sync::Arc;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::{Destination, OwnTable, Session};
-use binlog_source::{Failure, Lease};
+use binlog_sql_client::{Destination, OwnTable, Session};
+use binlog_upstream::{Failure, Lease};
 use parking_lot::Mutex;
 
 use self::first::FirstCopy;

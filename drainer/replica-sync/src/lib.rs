@@ -4,7 +4,7 @@
 //! This crate is internal: its items may change in any release.
 //!
 //! Streaming replication alone can neither load existing rows nor fix a table that has become
-//! inconsistent with the upstream. `crates/snapshot` provides the operations that fill, swap,
+//! inconsistent with the upstream. `common/snapshot` provides the operations that fill, swap,
 //! compare and repair tables. This crate decides when and at which position they run, and briefly
 //! pauses replication for the steps that need an exact position.
 //!
@@ -60,9 +60,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_database::{Destination, Session};
-use binlog_source::Failure;
+use binlog_sql_client::{Destination, Session};
 use binlog_types::CommitTs;
+use binlog_upstream::Failure;
 
 use self::access::Access;
 use self::journal::{Journal, Selection};

@@ -5,8 +5,8 @@
 //! `differs`, which prevents repairs unless the drainer runs with `-repair`.
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_source::{Failure, stores_rows};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
+use binlog_upstream::{Failure, stores_rows};
 
 use super::access::Access;
 use super::journal::Selection;

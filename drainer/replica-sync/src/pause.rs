@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_database::writer::Writer;
+use binlog_sql_client::writer::Writer;
 use binlog_types::CommitTs;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};

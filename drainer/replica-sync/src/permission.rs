@@ -4,8 +4,8 @@
 //! so the protection survives the loss of the data directory.
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_source::Failure;
 use binlog_types::{ByteSize, CommitTs, Doubt, DoubtCause};
+use binlog_upstream::Failure;
 
 use super::access::Access;
 use crate::table_states::{CompareRequest, CopyRequest, TableState};

@@ -6,8 +6,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_source::Failure;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
+use binlog_upstream::Failure;
 use tokio::time::{Instant, sleep};
 
 use super::access::{Access, time_between};

@@ -5,8 +5,8 @@ use std::time::Duration;
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::QualifiedName;
 use binlog_snapshot::SnapshotReader;
-use binlog_source::{Failure, GcHold};
 use binlog_types::CommitTs;
+use binlog_upstream::{Failure, GcHold};
 use tokio::time::timeout;
 
 use super::access::Access;
@@ -47,7 +47,7 @@ pub(super) async fn pause(access: &Access, earliest: CommitTs) -> Result<ExactPa
 }
 
 /// Pins `reader` to `position`, and checks that no DDL has changed `table` after `defined_at`. The
-/// position is exact if [`binlog_source::expect_no_ddl`] passes there, too.
+/// position is exact if [`binlog_upstream::expect_no_ddl`] passes there, too.
 pub(super) async fn pin(
     access: &Access,
     reader: &mut SnapshotReader,

@@ -2,8 +2,8 @@
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{TableKind, TableRef};
-use binlog_database::{Destination, Grants, Session};
-use binlog_source::Failure;
+use binlog_sql_client::{Destination, Grants, Session};
+use binlog_upstream::Failure;
 
 use super::access::Access;
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_cli::time_left;
-use binlog_source::Failure;
 use binlog_types::CommitTs;
+use binlog_upstream::Failure;
 use tokio::time::{Instant, sleep};
 
 use super::access::POLL_INTERVAL;

@@ -3,10 +3,10 @@
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{TableKind, TableRef};
-use binlog_database::Destination;
 use binlog_sink::ChangeFilter as _;
-use binlog_source::{Failure, Schema, Source, unknown_table};
+use binlog_sql_client::Destination;
 use binlog_types::CommitTs;
+use binlog_upstream::{Failure, Schema, Source, unknown_table};
 
 use super::permission::skips_in;
 use crate::context::Context;

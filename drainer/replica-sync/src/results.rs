@@ -5,9 +5,9 @@
 //! atomically, so the status never shows a table as unattended between its check and its copy.
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_monitor::TableReport;
-use binlog_source::Failure;
+use binlog_status_page::TableReport;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
+use binlog_upstream::Failure;
 
 use super::access::Access;
 use super::comparing::{Outcome, Verdict};

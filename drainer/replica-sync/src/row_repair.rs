@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use binlog_catalog::Value;
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::Grants;
 use binlog_snapshot::TablePair;
-use binlog_source::Failure;
+use binlog_sql_client::Grants;
 use binlog_types::{Backoff, CommitTs};
+use binlog_upstream::Failure;
 use tokio::time::{Instant, sleep};
 
 use self::attempt::{Attempt, SMALL_BATCH_KEYS, SavedTable};

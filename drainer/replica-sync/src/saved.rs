@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_sink::saved_tables::{TABLE_PREFIX, name};
-use binlog_source::Failure;
 use binlog_types::{CommitTs, Ts, is_plausible_ts};
+use binlog_upstream::Failure;
 
 use super::access::Access;
 

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::Destination;
-use binlog_source::Lease;
+use binlog_sql_client::Destination;
 use binlog_types::CommitTs;
+use binlog_upstream::Lease;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;

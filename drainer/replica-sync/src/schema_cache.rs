@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_source::{Failure, Schema, Source};
 use binlog_types::CommitTs;
+use binlog_upstream::{Failure, Schema, Source};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 

@@ -4,9 +4,9 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use binlog_catalog::TableFilter;
-use binlog_database::{Destination, MySqlDestination};
-use binlog_selection::{EventRules, Routes};
+use binlog_filter::{EventRules, Routes};
 use binlog_sink::SinkOptions;
+use binlog_sql_client::{Destination, MySqlDestination};
 use binlog_types::ByteSize;
 
 /// Which tables the replica has, and how the drainer writes them.

@@ -5,8 +5,8 @@
 //! therefore needs no space in the list of flags, however many tables there are.
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_source::Failure;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
+use binlog_upstream::Failure;
 
 use super::access::{Access, time_between};
 use super::permission::Protection;

@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_snapshot::{Blueprint, TablePair};
-use binlog_source::{Failure, GcHold};
 use binlog_types::CommitTs;
+use binlog_upstream::{Failure, GcHold};
 use tokio::time::sleep;
 
 use self::attempts::Attempts;

@@ -6,11 +6,11 @@ use std::time::Duration;
 use binlog_catalog::ddl::creation_order;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{TableKind, TableRef};
-use binlog_database::Session;
-use binlog_database::names::{backtick, mysql_table};
 use binlog_snapshot::SnapshotReader;
-use binlog_source::{Failure, Schema, unknown_table};
+use binlog_sql_client::Session;
+use binlog_sql_client::names::{backtick, mysql_table};
 use binlog_types::{CommitTs, DoubtCause};
+use binlog_upstream::{Failure, Schema, unknown_table};
 use tokio::time::sleep;
 
 use super::access::Access;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_cluster::{NodeKind, NodeState, NodeStatus};
-use binlog_pull::Member;
+use binlog_pump_client::Member;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 

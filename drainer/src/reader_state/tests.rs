@@ -126,7 +126,7 @@ fn a_file_of_an_earlier_version_is_read_and_gets_a_checksum() {
     let pump = NodeId::new("host:8250").unwrap();
     assert!(state_file.accept_gap(&pump, &Gap { range, reason: GapReason::Purged }).unwrap());
     state_file.change(|_| {}).unwrap();
-    assert_eq!(fs::read_to_string(&path).unwrap(), binlog_disk::checksum::add_to_json(text));
+    assert_eq!(fs::read_to_string(&path).unwrap(), binlog_fs::checksum::add_to_json(text));
     // A flipped bit must not skip another transaction, or accept another gap.
     let intact = format!("{:?}", FileContent::read(&path).unwrap());
     for bit in 0..binlog_testdisk::bits(&path) {

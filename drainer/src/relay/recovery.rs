@@ -5,11 +5,11 @@ use std::mem;
 use std::path::Path;
 
 use binlog_catalog::Event;
-use binlog_database::{Destination, Session};
 use binlog_formats::files::framing::list_files;
 use binlog_formats::messages::Decoded;
 use binlog_formats::relay::{Coverage, Reader};
 use binlog_sink::{Checkpoint, Sink, SinkOptions, TableMapper};
+use binlog_sql_client::{Destination, Session};
 use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause, SchemaVersion};
 use jiff::tz::TimeZone;
 
@@ -119,7 +119,7 @@ async fn cluster_of_checkpoint(
     settings: &Settings,
     destination: &Destination,
 ) -> Result<ClusterId, Error> {
-    let unavailable = |error: binlog_database::Error| Error::DestinationUnavailable(error.into());
+    let unavailable = |error: binlog_sql_client::Error| Error::DestinationUnavailable(error.into());
     let server = settings.checkpoint_destination.clone().map(Destination::MySql);
     let mut session =
         Session::open(server.as_ref().unwrap_or(destination)).await.map_err(unavailable)?;

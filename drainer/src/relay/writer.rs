@@ -313,7 +313,7 @@ fn keep_copy(dir: &Path, files: &[FileInfo], now: CommitTs) -> Result<(), RelayE
         fs::hard_link(dir.join(name), copy.join(name))
             .map_err(RelayError::file("create", &copy.join(name)))?;
     }
-    binlog_disk::sync_dir(&copy).map_err(RelayError::file("write", &copy))?;
+    binlog_fs::sync_dir(&copy).map_err(RelayError::file("write", &copy))?;
     tracing::warn!(dir = %copy.display(), "keeping the old relay log; delete it when the drainer \
         has caught up");
     Ok(())

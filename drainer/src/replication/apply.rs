@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use binlog_catalog::Event;
 use binlog_formats::messages::Decoded;
-use binlog_pull::EventBatch;
+use binlog_pump_client::EventBatch;
+use binlog_replica_sync::{PauseOutcome, PauseQueue, PauseRequest};
 use binlog_sink::{Checkpoint, Sink, SinkQueue};
 use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion};
-use binlog_upkeep::{PauseOutcome, PauseQueue, PauseRequest};
 use prometheus::HistogramTimer;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};

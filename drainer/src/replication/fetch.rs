@@ -7,12 +7,12 @@ use std::task::Poll;
 use std::time::Duration;
 
 use binlog_catalog::Start;
-use binlog_database::Destination;
-use binlog_pull::{ConnectOptions, EventBatch, EventStream, Member, StreamOptions};
+use binlog_pump_client::{ConnectOptions, EventBatch, EventStream, Member, StreamOptions};
+use binlog_replica_sync::SourceSettings;
 use binlog_sink::Checkpoint;
 use binlog_sink::mysql_binlog::Numbering;
+use binlog_sql_client::Destination;
 use binlog_types::{CommitTs, SchemaVersion};
-use binlog_upkeep::SourceSettings;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::Error;
@@ -158,9 +158,9 @@ async fn fetch(
 async fn next_batch(
     context: &Context,
     stream: &mut EventStream,
-) -> Result<EventBatch, binlog_pull::Error> {
+) -> Result<EventBatch, binlog_pump_client::Error> {
     let result = next_batch_of_known_pumps(context, stream).await;
-    if result.as_ref().is_err_and(binlog_pull::Error::is_lack_of_records)
+    if result.as_ref().is_err_and(binlog_pump_client::Error::is_lack_of_records)
         && stream.status().members().iter().all(|member| member.is_replica)
     {
         // A changed list goes to the caller first, which drops this future and calls again.
@@ -176,7 +176,7 @@ async fn next_batch(
 async fn next_batch_of_known_pumps(
     context: &Context,
     stream: &mut EventStream,
-) -> Result<EventBatch, binlog_pull::Error> {
+) -> Result<EventBatch, binlog_pump_client::Error> {
     let mut renewals = context.members_valid_until.subscribe();
     let mut next = pin!(stream.next());
     loop {

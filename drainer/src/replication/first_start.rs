@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::FilterLists;
-use binlog_database::{Destination, OwnTable, Session};
 use binlog_sink::{Checkpoint, Doubts, Sink};
+use binlog_sql_client::{Destination, OwnTable, Session};
 use binlog_types::{ClusterId, SchemaVersion};
 
 use crate::Error;

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_pull::Error::{Gap, Purged, WrongStore};
+use binlog_pump_client::Error::{Gap, Purged, WrongStore};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use binlog_catalog::{Event, Remarks, SchemaChange};
 use binlog_cluster::{Import, ImportTask};
-use binlog_pull::EventBatch;
+use binlog_pump_client::EventBatch;
 use binlog_sink::Doubts;
 use binlog_types::{CommitTs, Doubt, Range};
 use tokio::time::{sleep, timeout};

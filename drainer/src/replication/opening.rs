@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use binlog_cluster::{NodeKind, NodeState};
+use binlog_replica_sync::{Upkeep, diagnose_open_failure};
 use binlog_sink::mysql_binlog::{Definitions, Identity, Options};
 use binlog_sink::{Checkpoint, FileDestination, Sink, SinkOptions};
 use binlog_types::{CommitTs, Ts};
-use binlog_upkeep::{Upkeep, diagnose_open_failure};
 
 use crate::Error;
 use crate::context::Context;

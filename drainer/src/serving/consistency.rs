@@ -1,8 +1,8 @@
 //! Reports whether readers of the downstream see a consistent state, that is, one that existed
 //! upstream.
 
+use binlog_replica_sync::Detail;
 use binlog_types::DoubtCause;
-use binlog_upkeep::Detail;
 use serde::Serialize;
 
 use crate::context::Context;

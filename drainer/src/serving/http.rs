@@ -10,10 +10,10 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, put};
 use binlog_catalog::internals::QualifiedName;
 use binlog_cluster::Action;
-use binlog_monitor::{doubt_without_values, without_values};
-use binlog_source::Failure;
+use binlog_replica_sync::{Detail, requests};
+use binlog_status_page::{doubt_without_values, without_values};
 use binlog_types::{CommitTs, DoubtCause, SourceGap};
-use binlog_upkeep::{Detail, requests};
+use binlog_upstream::Failure;
 use serde::Serialize;
 
 use crate::context::Context;
@@ -48,7 +48,7 @@ pub(crate) fn router(context: ArcContext) -> Router {
         // A drainer that cannot continue exits, so one that responds is healthy.
         .route("/health", get(async || "ok\n"))
         .route("/ready", get(ready))
-        .merge(binlog_monitor::assets())
+        .merge(binlog_status_page::assets())
         .merge(guard.protect_originals(original_routes))
         .merge(guard.protect(guarded_routes))
         .fallback(not_found)
@@ -97,7 +97,7 @@ struct Status {
     /// The suspect tables, which may be inconsistent with the upstream.
     tables_in_doubt: Vec<TableInDoubt>,
     /// The tables with a past, running or pending copy or consistency check.
-    tables: Vec<binlog_monitor::TableReport>,
+    tables: Vec<binlog_status_page::TableReport>,
     /// Whether readers see a state that existed upstream. Only for a database downstream.
     #[serde(skip_serializing_if = "Option::is_none")]
     consistent: Option<bool>,
@@ -110,10 +110,10 @@ struct Status {
     /// Why that binlog has halted. Null unless it has.
     halt: Option<String>,
     /// Null unless the initial load is running.
-    first_copy: Option<binlog_monitor::FirstCopyProgress>,
+    first_copy: Option<binlog_status_page::FirstCopyProgress>,
     /// Only with `-mysql-addr`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    mysql_port: Option<binlog_monitor::MysqlPortReport>,
+    mysql_port: Option<binlog_status_page::MysqlPortReport>,
 }
 
 #[derive(Debug, Serialize)]

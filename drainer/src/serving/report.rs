@@ -4,14 +4,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_database::Destination;
-use binlog_monitor::{
+use binlog_pump_client::MemberStatus;
+use binlog_replica_sync::Detail;
+use binlog_sql_client::Destination;
+use binlog_status_page::{
     Disk, DrainerReport, FreeSpace, MysqlPortReport, Report, Role, Source, doubt_without_values,
     without_values,
 };
-use binlog_pull::MemberStatus;
 use binlog_types::ClusterId;
-use binlog_upkeep::Detail;
 
 use crate::context::Context;
 use crate::settings::checked::Settings;

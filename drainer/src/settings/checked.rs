@@ -6,14 +6,14 @@ use std::time::Duration;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{TableFilter, UnknownDdlPolicy};
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
-use binlog_database::MySqlDestination;
+use binlog_filter::{EventFilterSettings, EventRules, Routes};
 use binlog_formats::files::WriterOptions;
-use binlog_selection::{EventFilterSettings, EventRules, Routes};
+use binlog_replica_sync::SourceSettings;
 use binlog_sink::{ChangeFilter, LoopbackMarks, RecycleBin, SinkOptions};
+use binlog_sql_client::MySqlDestination;
 use binlog_types::{
     ClusterId, CommitTs, NodeId, SystemClock, TlsConfig, capped_seconds, parse_retention,
 };
-use binlog_upkeep::SourceSettings;
 use jiff::tz::TimeZone;
 
 use crate::error::refuse;

@@ -7,7 +7,7 @@ use binlog_cli::declare::{in_file, integer, list, listed, section, shared, switc
 use binlog_cli::shared_flags::{
     HTTP_GUARD_ALL, HTTP_TOKEN_FILE, LOG, LOG_LEVEL, METRICS_ADDR, METRICS_INTERVAL, TLS,
 };
-use binlog_selection::{FilterRule, MigrateRule, Route};
+use binlog_filter::{FilterRule, MigrateRule, Route};
 use binlog_types::TlsConfig;
 use serde::Deserialize;
 

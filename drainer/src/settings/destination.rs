@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use binlog_cli::hostname;
-use binlog_database::{MySqlDestination, SparePassword};
 use binlog_sink::{FileDestination, TopicDestination, UploadOptions};
+use binlog_sql_client::{MySqlDestination, SparePassword};
 use binlog_types::{ByteSize, parse_retention};
 
 use crate::error::refuse;
@@ -52,7 +52,7 @@ const DEFAULT_OBJECT_AGE: Duration = Duration::from_secs(60);
 /// The downstream that the drainer writes to.
 #[derive(Clone, Debug)]
 pub(crate) enum Output {
-    Database(Box<binlog_database::Destination>),
+    Database(Box<binlog_sql_client::Destination>),
     Files(FileDestination),
     Topic(Box<TopicDestination>),
 }
@@ -68,14 +68,14 @@ pub(crate) fn parse(
     let to = &syncer.to;
     let database = match syncer.db_type.as_str() {
         "mysql" | "tidb" => {
-            binlog_database::Destination::MySql(parse_mysql(syncer, has_event_rules, env)?)
+            binlog_sql_client::Destination::MySql(parse_mysql(syncer, has_event_rules, env)?)
         }
         "sqlite" if to.path.is_empty() => {
             return refuse(
                 "db-type is sqlite, but no file is named: set -dest-path, or path in [syncer.to]",
             );
         }
-        "sqlite" => binlog_database::Destination::Sqlite(PathBuf::from(&to.path)),
+        "sqlite" => binlog_sql_client::Destination::Sqlite(PathBuf::from(&to.path)),
         "file" | "pb" | "mysql-binlog" => return parse_files(to, data_dir).map(Output::Files),
         "kafka" => return Ok(Output::Topic(Box::new(kafka::parse(to, data_dir, env)?))),
         other => return refuse_type(other),
@@ -109,7 +109,7 @@ pub(crate) fn check_type(db_type: &str) -> Result<(), Error> {
 fn parse_files(to: &Destination, data_dir: &Path) -> Result<FileDestination, Error> {
     let (dir, upload) = match to.dir.as_str() {
         "" => (data_dir.to_owned(), None),
-        url if binlog_bucket::is_url(url) => {
+        url if binlog_object_store::is_url(url) => {
             (data_dir.join("uploads"), Some(parse_upload(to, data_dir)?))
         }
         dir => (PathBuf::from(dir), None),

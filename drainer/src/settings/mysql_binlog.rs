@@ -60,7 +60,10 @@ impl BinlogSettings {
                 "-mysql-addr needs the account of its clients: set user and password in \
                  [syncer.to]",
             ),
-            (binlog_bucket::is_url(&to.dir), "MySQL's binlog needs a directory, not a bucket"),
+            (
+                binlog_object_store::is_url(&to.dir),
+                "MySQL's binlog needs a directory, not a bucket",
+            ),
             (
                 !FILE_SIZES.contains(&config.mysql_file_size.0),
                 "-mysql-file-size must be from 4KiB to 1GiB",

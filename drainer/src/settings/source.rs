@@ -4,9 +4,9 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use binlog_cli::{Login, ServerUrl, ServerUrlError, read_option_file};
-use binlog_database::{MySqlDestination, SparePassword};
+use binlog_replica_sync::SourceSettings;
+use binlog_sql_client::{MySqlDestination, SparePassword};
 use binlog_types::parse_retention;
-use binlog_upkeep::SourceSettings;
 
 use crate::error::{Error, refuse};
 use crate::settings::config::{Config, SourceConfig};

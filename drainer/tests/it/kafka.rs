@@ -1,6 +1,6 @@
 //! Writes to a real Kafka.
 
-#[path = "../../../crates/kafka/tests/it/topic.rs"]
+#[path = "../../../common/kafka/tests/it/topic.rs"]
 mod topic;
 
 use std::time::Duration;

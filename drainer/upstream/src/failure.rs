@@ -1,7 +1,7 @@
 //! Classifies the errors of table copies and consistency checks by how the work can continue.
 
-use binlog_database::error_class::{ErrorClass, classify, is_full};
-use binlog_selection::RouteError;
+use binlog_filter::RouteError;
+use binlog_sql_client::error_class::{ErrorClass, classify, is_full};
 
 /// An error, classified by how the work can continue.
 #[derive(Debug, thiserror::Error)]
@@ -64,8 +64,8 @@ impl From<binlog_snapshot::SwapError> for Failure {
     }
 }
 
-impl From<binlog_database::Error> for Failure {
-    fn from(error: binlog_database::Error) -> Self {
+impl From<binlog_sql_client::Error> for Failure {
+    fn from(error: binlog_sql_client::Error) -> Self {
         // SQLite's full disk is not retryable, unlike a server's.
         if !error.is_retryable() && is_full(error.cause()) {
             return Failure::Full(error.to_string());

@@ -17,8 +17,8 @@ use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::meta::JobStep;
 use binlog_catalog::{TableFilter, TableRef};
 use binlog_cluster::{PdClient, Registry, TikvClient};
-use binlog_database::MySqlDestination;
 use binlog_snapshot::SnapshotReader;
+use binlog_sql_client::MySqlDestination;
 use binlog_types::{CommitTs, NodeId, SchemaVersion};
 
 use self::gc::GcHolds;

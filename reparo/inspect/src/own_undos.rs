@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use binlog_catalog::internals::{UndoMark, is_undo_mark};
 use binlog_catalog::{Event, SchemaChange, TableFilter, Transaction};
-use binlog_pull::filter_event;
+use binlog_pump_client::filter_event;
 use binlog_types::RecordId;
 
 /// Identifies the events in a stream that belong to an undo, and strips their markers.

@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use binlog_bucket::{Listing, Location};
 use binlog_cluster::EmbeddedCluster;
 use binlog_formats::files::FileName;
+use binlog_object_store::{Listing, Location};
 
 use crate::error::Error;
 

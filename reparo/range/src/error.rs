@@ -268,6 +268,6 @@ pub enum Error {
         position: CommitTs,
         /// What went wrong.
         #[source]
-        source: binlog_pull::Error,
+        source: binlog_pump_client::Error,
     },
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_pull::{EventBatch, EventStream};
+use binlog_pump_client::{EventBatch, EventStream};
 use binlog_types::{CommitTs, Doubt, DoubtCause, Gap, Range, SourceGap};
 use tokio::sync::mpsc;
 

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use binlog_pull::PumpClient;
-use binlog_saving::{
+use binlog_pump_client::PumpClient;
+use binlog_saved_copies::{
     CopyStore, DIRECTORY, Error, FORMAT, Page, SavedCopy, State, check_page, describe_state, id_of,
 };
 use binlog_types::{JobId, Ts, local_time};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use binlog_proto::store::{IntervalCounts, ScanResponse, TableCounts};
-use binlog_pull::ReceiveObserver;
+use binlog_pump_client::ReceiveObserver;
 use binlog_types::{CommitTs, NodeId};
 use parking_lot::Mutex;
 

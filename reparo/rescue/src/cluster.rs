@@ -5,10 +5,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use binlog_catalog::TableFilter;
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::error_class::server_code;
-use binlog_database::{Destination, Session, definitions};
 use binlog_range::{Bounds, RangeFeed, RangeSettings, RunningPumps, Source};
 use binlog_snapshot::SnapshotReader;
+use binlog_sql_client::error_class::server_code;
+use binlog_sql_client::{Destination, Session, definitions};
 use binlog_types::{CommitTs, Ts, local_time};
 
 use crate::settings::{GroupAnswers, RescueSettings};
@@ -35,7 +35,7 @@ pub(crate) struct HeldVersions {
 /// Whether [`Cluster::connect`] failed because of a wrong user name or password.
 pub fn is_wrong_password(error: &anyhow::Error) -> bool {
     error
-        .downcast_ref::<binlog_database::Error>()
+        .downcast_ref::<binlog_sql_client::Error>()
         .is_some_and(|error| server_code(error.cause()) == Some(ACCESS_DENIED))
 }
 

@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use binlog_accidents::incidents::{HarmfulDdl, Incident, LostPart, PartKind};
-use binlog_accidents::narrows;
+use binlog_anomaly::incidents::{HarmfulDdl, Incident, LostPart, PartKind};
+use binlog_anomaly::narrows;
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::{QualifiedName, marker};
-use binlog_database::definitions;
-use binlog_database::names::{backtick, mysql_table};
-use binlog_database::shown_table::{Kind, ShownTable};
+use binlog_sql_client::definitions;
+use binlog_sql_client::names::{backtick, mysql_table};
+use binlog_sql_client::shown_table::{Kind, ShownTable};
 use binlog_types::server_message_without_values;
 use binlog_undo_ddl::parts;
 

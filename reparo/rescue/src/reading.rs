@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use binlog_accidents::incidents::HarmfulDdl;
+use binlog_anomaly::incidents::HarmfulDdl;
 use binlog_catalog::TableFilter;
 use binlog_catalog::internals::QualifiedName;
 use binlog_range::{CheckedRange, Error as RangeError, Selection};
-use binlog_targets::{Facts, History, Plan, Targets};
+use binlog_row_history::{Facts, History, Plan, Targets};
 use binlog_task::Context;
 use binlog_task::reading::read_events::read_batches;
 use binlog_types::{CommitTs, Range};

@@ -4,7 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use binlog_accidents::incidents::{Run, Verb, sample_of};
+use binlog_anomaly::incidents::{Run, Verb, sample_of};
 use binlog_catalog::{Event, RowChange, Transaction};
 use binlog_range::CheckedRange;
 use binlog_task::Context;

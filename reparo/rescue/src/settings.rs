@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use binlog_changes::MemoryLimits;
-use binlog_database::Destination;
+use binlog_net_changes::MemoryLimits;
 use binlog_range::RangeSettings;
+use binlog_sql_client::Destination;
 use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::selection::condition::Condition;
 use binlog_types::CommitTs;

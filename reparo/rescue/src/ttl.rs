@@ -12,12 +12,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use binlog_accidents::incidents::{Effect, HarmfulDdl, Run, Verb};
+use binlog_anomaly::incidents::{Effect, HarmfulDdl, Run, Verb};
 use binlog_catalog::internals::{QualifiedName, TtlRule};
 use binlog_catalog::{ChangeKind, Event, RowChange, TableFilter};
-use binlog_database::error_class::{MISSING_OBJECT, server_code};
-use binlog_database::literal;
 use binlog_range::{CheckedRange, RangeFeed, Source};
+use binlog_sql_client::error_class::{MISSING_OBJECT, server_code};
+use binlog_sql_client::literal;
 use binlog_task::Context;
 use binlog_task::bookkeeping::own_tables::{UNDO, mark_statement};
 use binlog_task::reading::read_events::read_events;

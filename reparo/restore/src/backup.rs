@@ -5,10 +5,10 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use binlog_bucket::Location;
-use binlog_database::MySqlDestination;
+use binlog_object_store::Location;
 use binlog_range::RangeSettings;
 use binlog_snapshot::{BackupDirectory, Dump, KeptVersions, SnapshotReader, SourceTable};
+use binlog_sql_client::MySqlDestination;
 use binlog_task::advice::suggestions;
 use binlog_task::{Context, Error};
 use binlog_types::{ByteSize, ClockHandle, CommitTs, local_time};

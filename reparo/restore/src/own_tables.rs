@@ -1,8 +1,8 @@
 //! The downstream state tables of restores and drills, in addition to those that [all commands
 //! share](binlog_task::bookkeeping::own_tables).
 
-use binlog_database::OwnTable;
 use binlog_snapshot::SCHEMA;
+use binlog_sql_client::OwnTable;
 
 /// The last restore.
 pub(crate) const RESTORE: OwnTable = OwnTable::new(

@@ -2,8 +2,8 @@
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{Row, Table, TableRef, Value};
-use binlog_changes::codec::put_value;
-use binlog_changes::equal_values::Equality;
+use binlog_net_changes::codec::put_value;
+use binlog_net_changes::equal_values::Equality;
 
 pub(crate) fn is_named(table: &TableRef, name: &QualifiedName) -> bool {
     name.table.is_same_name(&table.table.name) && name.database.is_same_name(&table.schema)

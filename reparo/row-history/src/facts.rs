@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::QualifiedName;
-use binlog_changes::MemoryLimits;
-use binlog_database::definitions::ForeignKeyActions;
+use binlog_net_changes::MemoryLimits;
+use binlog_sql_client::definitions::ForeignKeyActions;
 use binlog_types::{CommitTs, JobId, RecordId};
 use binlog_undo_ddl::CopiedTable;
 

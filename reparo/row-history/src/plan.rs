@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::definitions::ForeignKey;
+use binlog_sql_client::definitions::ForeignKey;
 use binlog_types::{CommitTs, JobId, RecordId};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};

@@ -1,6 +1,6 @@
 //! The settings of `reparo backup`.
 
-use binlog_bucket::Location;
+use binlog_object_store::Location;
 use binlog_restore::BackupSettings;
 use binlog_task::Error;
 

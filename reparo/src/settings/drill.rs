@@ -1,7 +1,7 @@
 //! The settings of `reparo drill`.
 
-use binlog_database::Destination;
 use binlog_restore::DrillSettings;
+use binlog_sql_client::Destination;
 use binlog_task::Error;
 use binlog_types::{Ts, parse_retention};
 

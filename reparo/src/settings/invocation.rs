@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use binlog_changes::MemoryLimits;
+use binlog_net_changes::MemoryLimits;
 use binlog_range::{Bounds, BoundsSettings, FileDecoding, RangeSettings, Source};
 use binlog_task::Error;
 use binlog_task::backup_to_load::BackupToLoad;

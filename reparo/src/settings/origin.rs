@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use binlog_bucket::Location;
+use binlog_object_store::Location;
 use binlog_range::{ClusterAccess, FileDecoding, NamedSources, RunningPumps, Source};
 use binlog_task::Error;
 

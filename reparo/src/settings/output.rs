@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use binlog_catalog::sql::backtick;
 use binlog_cli::{Login, ServerUrl, ServerUrlError, read_option_file, read_user_file};
-use binlog_database::{Destination, MySqlDestination, SparePassword};
 use binlog_inspect::ChangeFormat;
 use binlog_restore::DestinationSettings;
+use binlog_sql_client::{Destination, MySqlDestination, SparePassword};
 use binlog_task::Error;
 use binlog_task::advice::common_flags::UNKNOWN_SERVER;
 use binlog_task::output::text::Format;
@@ -164,7 +164,7 @@ impl Output {
             Kind::Sqlite if !self.has_path() => {
                 invalid("-dest-type sqlite needs -dest-path=FILE; or write -into sqlite:FILE")
             }
-            Kind::Sqlite if binlog_bucket::is_url(&self.path.to_string_lossy()) => {
+            Kind::Sqlite if binlog_object_store::is_url(&self.path.to_string_lossy()) => {
                 invalid("the SQLite file must be a local file, but it is a URL")
             }
             Kind::Sqlite => database(Destination::Sqlite(self.path.clone())),

@@ -1,6 +1,6 @@
 //! Anchors the relative times of a resumed command, such as `-start 2h`, to its first run.
 
-use binlog_database::Destination;
+use binlog_sql_client::Destination;
 use binlog_task::Error;
 use binlog_task::bookkeeping::time_base::TimeBase;
 use binlog_types::{Ts, relative_time};

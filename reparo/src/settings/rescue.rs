@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use binlog_cli::{EarlyExit, shell_word};
-use binlog_database::Destination;
 use binlog_rescue::{DEFAULT_BATCH_ROWS, GroupAnswers, RescueSettings};
+use binlog_sql_client::Destination;
 use binlog_task::Error;
 use binlog_task::request::settings::require_keys;
 use binlog_types::{CommitTs, Ts, relative_time};

@@ -1,9 +1,9 @@
 //! Options that are kept out of the library's settings, because new fields there would break the
 //! stable API.
 
-use binlog_database::MySqlDestination;
 use binlog_formats::backup::DumpForm;
 use binlog_inspect::ActivityLimits;
+use binlog_sql_client::MySqlDestination;
 use binlog_task::advice::inherited_flags::InheritedFlags;
 use binlog_task::backup_to_load::BackupToLoad;
 use binlog_task::bookkeeping::time_base::TimeBase;

@@ -1,8 +1,8 @@
 //! The settings of `reparo restore -live`.
 
-use binlog_database::Destination;
 use binlog_range::RequiredNames;
 use binlog_restore::{DestinationSettings, TableCopySettings};
+use binlog_sql_client::Destination;
 use binlog_task::Error;
 
 use super::invocation::Invocation;

@@ -3,12 +3,12 @@
 use std::ffi::OsString;
 
 use binlog_cli::EarlyExit;
-use binlog_database::Destination;
 use binlog_inspect::{ActivitySettings, ChangeFormat, DiffSettings, LookSettings};
 use binlog_restore::{
     BackupSettings, DestinationSettings, DrillSettings, ProveSettings, RestoreSettings,
     TableCopySettings,
 };
+use binlog_sql_client::Destination;
 use binlog_task::Error;
 use binlog_task::bookkeeping::action_log::ActionsSettings;
 use binlog_task::output::text::Format;

@@ -3,8 +3,8 @@
 //! An option belongs here only if commands of different crates need it. Any other option is an
 //! argument of its task, because a new field in a settings struct would break the released API.
 
-use binlog_database::MySqlDestination;
 use binlog_formats::backup::DumpForm;
+use binlog_sql_client::MySqlDestination;
 use tokio_util::sync::CancellationToken;
 
 use crate::advice::inherited_flags::InheritedFlags;

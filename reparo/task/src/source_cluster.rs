@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_cluster::PdClient;
-use binlog_database::{Session, definitions};
+use binlog_sql_client::{Session, definitions};
 use binlog_types::{ClusterId, TlsConfig};
 
 /// Wait this long for the destination's PD to return its cluster id.

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use binlog_archive::{Archiver, History, Upload};
-use binlog_bucket::Bucket;
 use binlog_catalog::encode::{delete_row, insert_row, prewrite_value, update_row};
 use binlog_catalog::meta::{database_json, database_object, table_json, table_key, table_object};
 use binlog_catalog::{CapturedTables, ColumnType, Database, Table, TableBuilder, TableList, Value};
 use binlog_index::{IndexDirectory, Indexer, Progress};
 use binlog_inspect::{Activity, ActivityLimits, ActivitySettings};
+use binlog_object_store::Bucket;
 use binlog_proto::PrewriteBody;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
 use binlog_storage::{Options, SchemaEntry, Store};

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use binlog_accidents::incidents::Run;
+use binlog_anomaly::incidents::Run;
 use binlog_types::RecordId;
 use sha2::{Digest as _, Sha256};
 

@@ -6,7 +6,7 @@
 
 use std::cmp::Reverse;
 
-use binlog_accidents::incidents::{Incident, MAX_PAUSE_MILLIS, Run, Verb};
+use binlog_anomaly::incidents::{Incident, MAX_PAUSE_MILLIS, Run, Verb};
 use binlog_types::{CommitTs, Range, RecordId};
 
 use crate::group::digest;

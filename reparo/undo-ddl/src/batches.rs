@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use binlog_cli::Progress;
-use binlog_database::error_class::{ErrorClass, classify, server_code};
+use binlog_sql_client::error_class::{ErrorClass, classify, server_code};
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use tokio::time::{Instant, sleep_until};

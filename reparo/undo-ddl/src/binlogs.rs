@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use binlog_catalog::TableFilter;
 use binlog_catalog::internals::QualifiedName;
-use binlog_pull::EventBatch;
+use binlog_pump_client::EventBatch;
 use binlog_range::{
     Bounds, CheckedRange, Error as RangeError, RangeFeed, RangeReader, RangeSettings,
     RequiredNames, Selection, Source,

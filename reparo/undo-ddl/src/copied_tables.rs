@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use binlog_catalog::internals::{DDL_UNDO_PREFIX, QualifiedName, SCRATCH_PREFIX};
 use binlog_catalog::{Row, Table, Value};
-use binlog_database::Session;
-use binlog_database::names::mysql_table;
 use binlog_sink::BEGIN_SQL;
+use binlog_sql_client::Session;
+use binlog_sql_client::names::mysql_table;
 use binlog_task::Error;
 use binlog_task::advice::flashback::full_name;
 use binlog_task::bookkeeping::own_tables::mark_statement;

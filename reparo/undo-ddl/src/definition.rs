@@ -3,7 +3,7 @@
 
 use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
-use binlog_database::shown_table::{Kind, ShownTable};
+use binlog_sql_client::shown_table::{Kind, ShownTable};
 use binlog_task::Error;
 
 use super::server::unreadable;

@@ -2,7 +2,7 @@
 //! comparison runs on the server, so keys are equal exactly when the database considers them equal.
 
 use binlog_catalog::{Column, ColumnType, Table, flag, tp};
-use binlog_database::names::backtick;
+use binlog_sql_client::names::backtick;
 use binlog_task::Error;
 
 use super::run::TableUndo;

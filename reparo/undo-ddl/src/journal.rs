@@ -6,9 +6,9 @@
 
 use binlog_catalog::Ddl;
 use binlog_catalog::internals::DDL_UNDO_PREFIX;
-use binlog_database::{OwnTable, literal};
 use binlog_sink::BEGIN_SQL;
 use binlog_snapshot::SCHEMA;
+use binlog_sql_client::{OwnTable, literal};
 use binlog_task::Error;
 use binlog_task::bookkeeping::own_tables::{UNDO, mark_statement};
 use binlog_task::error::undo_ddl::DdlUndoError;

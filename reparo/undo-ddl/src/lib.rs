@@ -41,7 +41,7 @@ mod tests;
 mod verdict;
 mod zone;
 
-use binlog_database::Destination;
+use binlog_sql_client::Destination;
 use binlog_task::advice::loss::ttl_warning;
 use binlog_task::advice::missing_binlogs::without_allow_gaps;
 use binlog_task::bookkeeping::action_log::ActionLog;

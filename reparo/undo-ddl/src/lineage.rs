@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_accidents::damage::{Damage, lost_partitions};
-use binlog_accidents::narrowed_columns;
+use binlog_anomaly::damage::{Damage, lost_partitions};
+use binlog_anomaly::narrowed_columns;
 use binlog_catalog::internals::{QualifiedName, SqlName as _, new_column_ids, undone_job};
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, Table, TableRef};

@@ -1,7 +1,7 @@
 //! Chooses the placement policy of a side table, so that the old rows keep their placement:
 //! <https://docs.pingcap.com/tidb/stable/placement-rules-in-sql>.
 
-use binlog_accidents::damage::json_of;
+use binlog_anomaly::damage::json_of;
 use serde_json::Value as Json;
 
 use crate::run::TableUndo;

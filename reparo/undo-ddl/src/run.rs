@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use binlog_accidents::damage::{Damage, DamagedTable, damaged_tables};
-use binlog_accidents::narrows;
+use binlog_anomaly::damage::{Damage, DamagedTable, damaged_tables};
+use binlog_anomaly::narrows;
 use binlog_catalog::ddl::{Statement, StatementEffect};
 use binlog_catalog::internals::{QualifiedName, marker};
 use binlog_catalog::meta::job_type;

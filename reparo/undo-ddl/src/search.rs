@@ -1,6 +1,6 @@
 //! Finds the DDL in the binlogs.
 
-use binlog_accidents::damage::damaged_tables;
+use binlog_anomaly::damage::damaged_tables;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter};
 use binlog_range::{Bounds, CheckedRange, RangeSettings, RequiredNames};
 use binlog_task::Error;

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use binlog_catalog::{Table, TableRef};
-use binlog_database::definitions::{self, ForeignKey, Query};
-use binlog_database::names::mysql_table;
-use binlog_database::{Destination, MAX_IDLE_SECONDS, MySqlDestination, Session, StatementOutcome};
 use binlog_range::ClusterAccess;
 use binlog_snapshot::{KeptVersions, SnapshotReader};
+use binlog_sql_client::definitions::{self, ForeignKey, Query};
+use binlog_sql_client::names::mysql_table;
+use binlog_sql_client::{
+    Destination, MAX_IDLE_SECONDS, MySqlDestination, Session, StatementOutcome,
+};
 use binlog_task::Error;
 use binlog_task::bookkeeping::own_tables::LOCK_TIMEOUT_SECONDS;
 use binlog_task::error::undo_ddl::DdlUndoError;
@@ -25,7 +27,7 @@ pub(super) struct Server {
     pub(super) is_source: bool,
 }
 
-pub(super) fn failed(error: binlog_database::Error) -> Error {
+pub(super) fn failed(error: binlog_sql_client::Error) -> Error {
     DdlUndoError::Database(error).into()
 }
 

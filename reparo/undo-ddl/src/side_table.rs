@@ -8,7 +8,7 @@ use std::fmt;
 
 use binlog_catalog::internals::SCRATCH_PREFIX;
 use binlog_catalog::{Table, TableRef};
-use binlog_database::names::{backtick, mysql_table};
+use binlog_sql_client::names::{backtick, mysql_table};
 use binlog_task::Error;
 use binlog_task::advice::flashback::full_name;
 use binlog_types::CommitTs;

@@ -1,10 +1,10 @@
 //! Runs the steps of an undo in order, and describes them for `-dry-run`.
 
-use binlog_accidents::damage::Damage;
+use binlog_anomaly::damage::Damage;
 use binlog_catalog::Column;
 use binlog_catalog::internals::{DDL_UNDO_FINISHED, QualifiedName};
-use binlog_database::Grants;
 use binlog_snapshot::SCHEMA;
+use binlog_sql_client::Grants;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 

@@ -1,6 +1,6 @@
 //! What an undo decides without a server.
 
-use binlog_accidents::damage::damaged_tables;
+use binlog_anomaly::damage::damaged_tables;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, TableBuilder, TableFilter, TableRef};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};

@@ -1,7 +1,7 @@
 //! Counts what is still in a side table, and accounts for each row that was copied into it.
 
-use binlog_accidents::damage::Damage;
-use binlog_database::shown_table::{Kind, ShownTable};
+use binlog_anomaly::damage::Damage;
+use binlog_sql_client::shown_table::{Kind, ShownTable};
 use binlog_task::Error;
 
 use super::columns::{definition_of, is_only_wider};

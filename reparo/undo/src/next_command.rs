@@ -1,6 +1,6 @@
 //! Builds the commands that rerun the current undo with more tables, or revert it.
 
-use binlog_database::Destination;
+use binlog_sql_client::Destination;
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::advice::flashback::full_name;
 use binlog_task::advice::shell::{Subcommand, Target, shell_command};

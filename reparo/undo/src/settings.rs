@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use binlog_changes::MemoryLimits;
-use binlog_database::Destination;
+use binlog_net_changes::MemoryLimits;
 use binlog_range::RangeSettings;
+use binlog_sql_client::Destination;
 use binlog_task::request::Request;
 use binlog_task::selection::condition::Condition;
 use binlog_task::selection::transaction_id::TransactionId;

@@ -10,12 +10,12 @@ use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, Interpreted, Interpreter, Row, RowChange, Start,
     TableBuilder, TableFilter, TableRef, Transaction, Value,
 };
-use binlog_changes::MemoryLimits;
-use binlog_database::{Destination, MySqlDestination, Session};
+use binlog_net_changes::MemoryLimits;
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_proto::prewrite_body;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
 use binlog_sink::{Sink, SinkOptions};
+use binlog_sql_client::{Destination, MySqlDestination, Session};
 use binlog_storage::{Options, Store, Write};
 use binlog_task::error::undo::UndoError;
 use binlog_task::output::masks::Masks;
@@ -67,7 +67,7 @@ pub(super) fn events(name: &str) -> Vec<Event> {
         if let Interpreted::Event(event) =
             interpreter.interpret(start_ts, commit_ts, &body).unwrap()
         {
-            events.extend(binlog_pull::filter_event(event, &filter));
+            events.extend(binlog_pump_client::filter_event(event, &filter));
         }
     }
     events

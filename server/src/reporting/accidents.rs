@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use binlog_accidents::incidents::Incident;
-use binlog_accidents::{Accident, Undone};
+use binlog_anomaly::incidents::Incident;
+use binlog_anomaly::{Accident, Undone};
 use binlog_catalog::TableList;
 use binlog_cli::{cluster_flags, shell_word};
 use binlog_index::AccidentWatcher;

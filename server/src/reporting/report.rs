@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use binlog_archive::History;
 use binlog_cluster::{NodeKind, NodeState};
-use binlog_monitor::{Peer, PumpReport, Report, Role, StoreReport};
+use binlog_status_page::{Peer, PumpReport, Report, Role, StoreReport};
 use binlog_types::{CommitTs, SourceGap, Ts};
 use tokio::sync::mpsc;
 

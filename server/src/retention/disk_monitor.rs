@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use binlog_monitor::Disk;
+use binlog_status_page::Disk;
 
 use crate::context::{Context, DiskShortage, SharedContext};
 

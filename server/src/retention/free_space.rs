@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use binlog_monitor::FreeSpace;
+use binlog_status_page::FreeSpace;
 
 type Measure = dyn Fn(&Path) -> std::io::Result<FreeSpace> + Send + Sync;
 

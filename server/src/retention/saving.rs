@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use binlog_catalog::TableFilter;
 use binlog_cluster::PdClient;
-use binlog_saving::{CopyStore, DIRECTORY, Error, Host, Saver, State};
+use binlog_saved_copies::{CopyStore, DIRECTORY, Error, Host, Saver, State};
 use binlog_storage::Store;
 use binlog_types::{CommitTs, JobId};
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
-use binlog_saving::SavingSettings;
+use binlog_saved_copies::SavingSettings;
 use binlog_types::{CommitTs, NodeId, Retention, TlsConfig, capped_seconds, parse_retention};
 
 use super::config::{Config, PurgedPull};

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use binlog_bucket::{Bucket, BucketUrl};
 use binlog_index::IndexDirectory;
+use binlog_object_store::{Bucket, BucketUrl};
 use binlog_storage::{Origin, Store};
 use binlog_types::{CommitTs, KnownPumps, StoreUuid};
 

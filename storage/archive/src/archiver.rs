@@ -7,9 +7,9 @@
 
 use std::sync::Arc;
 
-use binlog_bucket::{Bucket, WriterLock};
-use binlog_disk::ScratchDir;
+use binlog_fs::ScratchDir;
 use binlog_index::{IndexSource as _, Level};
+use binlog_object_store::{Bucket, WriterLock};
 use binlog_storage::internals::Feature;
 use binlog_types::{CommitTs, Gap, GapReason, KnownPumps, Range};
 
@@ -300,7 +300,7 @@ impl Archiver {
             if let Err(error) =
                 history.upload(self.history.store(), self.bucket(), &name.to_string())
             {
-                if !matches!(error, Error::Bucket(binlog_bucket::Error::Exists { .. })) {
+                if !matches!(error, Error::Bucket(binlog_object_store::Error::Exists { .. })) {
                     return Err(error);
                 }
                 self.bucket().delete(&name.to_string())?;
@@ -330,7 +330,9 @@ impl Archiver {
             for range in ranges.into_iter().take(MAX_INDEX_UPLOADS) {
                 match self.upload_file(Name::of_range(kind, range), &index.path_of(range)) {
                     // The indexer has deleted the file in the meantime.
-                    Err(Error::File { .. } | Error::Bucket(binlog_bucket::Error::Local(_))) => {}
+                    Err(
+                        Error::File { .. } | Error::Bucket(binlog_object_store::Error::Local(_)),
+                    ) => {}
                     result => result?,
                 }
                 if level == Level::Blocks {
@@ -361,7 +363,7 @@ impl Archiver {
         match self.bucket().upload(&name.to_string(), path) {
             // `Exists` means that an earlier attempt has uploaded the same records. The bytes
             // differ only because RocksDB's files contain their creation time.
-            Ok(()) | Err(binlog_bucket::Error::Exists { .. }) => {}
+            Ok(()) | Err(binlog_object_store::Error::Exists { .. }) => {}
             Err(error) => return Err(error.into()),
         }
         self.objects.insert(Listed { name, size });

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
-use binlog_bucket::Bucket;
+use binlog_object_store::Bucket;
 use binlog_storage::{ErrorKind, ImportedRecords, Origin};
 use parking_lot::Mutex;
 use tempfile::TempDir;
@@ -38,7 +38,7 @@ impl Cache {
     }
 
     pub(crate) fn temporary_dir(&self) -> Result<TempDir, Error> {
-        binlog_disk::private_temp_dir(&self.parent, "archive-").map_err(Error::file(&self.parent))
+        binlog_fs::private_temp_dir(&self.parent, "archive-").map_err(Error::file(&self.parent))
     }
 
     pub(crate) fn download(&self, name: Name, path: &Path) -> Result<(), Error> {

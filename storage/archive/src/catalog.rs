@@ -1,6 +1,6 @@
 //! The contents of an archive: its newest manifest, and the names of its objects.
 
-use binlog_bucket::Bucket;
+use binlog_object_store::Bucket;
 use binlog_types::{CommitTs, Gap, GapReason, Range};
 
 use crate::Error;

@@ -11,7 +11,7 @@ pub enum Error {
     Store(#[from] binlog_storage::Error),
     /// The bucket failed.
     #[error(transparent)]
-    Bucket(#[from] binlog_bucket::Error),
+    Bucket(#[from] binlog_object_store::Error),
     /// The pump has not read its archive since it started.
     #[error("these binlogs are in the archive, which the pump has not reached yet; see its log")]
     NotConnected,
@@ -53,7 +53,7 @@ impl Error {
 
     /// Whether an object is damaged or has disappeared.
     pub fn is_damage(&self) -> bool {
-        use binlog_bucket::Error::{NotFound, Unreadable};
+        use binlog_object_store::Error::{NotFound, Unreadable};
         matches!(self, Error::Damaged { .. } | Error::Bucket(NotFound { .. } | Unreadable { .. }))
     }
 
@@ -69,7 +69,7 @@ impl Error {
     }
 
     pub(crate) fn unusable(
-        bucket: &binlog_bucket::Bucket,
+        bucket: &binlog_object_store::Bucket,
         name: &str,
         problem: impl ToString,
     ) -> Self {

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_bucket::Bucket;
 use binlog_catalog::CapturedTables;
 use binlog_index::IndexDirectory;
+use binlog_object_store::Bucket;
 use binlog_storage::Store;
 use binlog_types::{CommitTs, REGISTRATION_TS_KEY, Range};
 use parking_lot::Mutex;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use binlog_bucket::Bucket;
 use binlog_catalog::CapturedTables;
+use binlog_object_store::Bucket;
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SchemaVersion, Ts};
 use serde::{Deserialize, Serialize};
 
@@ -70,7 +70,7 @@ impl Manifest {
                 format!("{error}. If you move this manifest away, the one before it counts");
             Error::unusable(bucket, &name, problem)
         };
-        binlog_disk::checksum::verify(&bytes).map_err(|error| damaged(&error))?;
+        binlog_fs::checksum::verify(&bytes).map_err(|error| damaged(&error))?;
         let OnlyFormat { format } =
             serde_json::from_slice(&bytes).map_err(|error| damaged(&error))?;
         if format > FORMAT_OF_SHARED_CLUSTER {
@@ -85,7 +85,7 @@ impl Manifest {
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let text = serde_json::to_string_pretty(self).expect("a manifest has only texts as keys");
-        binlog_disk::checksum::add_to_json(&text).into_bytes()
+        binlog_fs::checksum::add_to_json(&text).into_bytes()
     }
 
     /// The archived ranges that are missing tables which `stored` claims for them. This happens

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use binlog_bucket::{Object, Page};
+use binlog_object_store::{Object, Page};
 use binlog_types::Range;
 
 use crate::names::{Kind, Name};

@@ -3,7 +3,7 @@
 
 use std::io::{Read as _, Write as _};
 
-use binlog_bucket::Bucket;
+use binlog_object_store::Bucket;
 use binlog_proto::store::SchemaResponse;
 use binlog_storage::{SchemaEntry, SchemaId, Store};
 use binlog_types::SchemaVersion;
@@ -53,7 +53,7 @@ impl SchemaHistory {
                 "GC has changed the schema history during the upload",
             ));
         }
-        let object = encoder.finish().map_err(binlog_bucket::Error::from)?;
+        let object = encoder.finish().map_err(binlog_object_store::Error::from)?;
         Ok(object.finish()?)
     }
 }
@@ -62,7 +62,7 @@ impl SchemaHistory {
 fn encode(
     store: &Store,
     ids: &[SchemaId],
-    mut write: impl FnMut(&[u8]) -> Result<(), binlog_bucket::Error>,
+    mut write: impl FnMut(&[u8]) -> Result<(), binlog_object_store::Error>,
 ) -> Result<String, Error> {
     let mut checksum = Sha256::new();
     let mut bytes = Vec::new();

@@ -3,7 +3,7 @@
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::Path;
 
-use binlog_disk::{Span, Spool};
+use binlog_fs::{Span, Spool};
 use binlog_types::{CommitTs, RecordId, StartTs};
 
 use crate::change::{Change, Images};

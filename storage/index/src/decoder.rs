@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use binlog_accidents::definition_bytes;
+use binlog_anomaly::definition_bytes;
 use binlog_catalog::meta::{Job, job_type, objects_of_job};
 use binlog_catalog::packed::{MAX_CACHED_TABLES, unpack_json};
 use binlog_catalog::{

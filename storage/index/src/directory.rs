@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use binlog_disk::replace_file;
+use binlog_fs::replace_file;
 use binlog_types::{CommitTs, Range, StoreUuid};
 
 use crate::error::Error;

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use binlog_accidents::{AccidentKind, MIN_FACTOR, MIN_ROWS, USUAL_RANK};
+use binlog_anomaly::{AccidentKind, MIN_FACTOR, MIN_ROWS, USUAL_RANK};
 use binlog_types::TableId;
 
 use crate::counting::{Maximum, count_at, has_undo};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use binlog_catalog::PayloadReader as _;
-use binlog_disk::Spool;
+use binlog_fs::Spool;
 use binlog_storage::{Scan, Store};
 use binlog_types::{CommitTs, Fragment, Range, RecordId};
 use bytes::{Bytes, BytesMut};

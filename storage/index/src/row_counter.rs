@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use binlog_accidents::incidents::{Effect, Verb};
+use binlog_anomaly::incidents::{Effect, Verb};
 use binlog_catalog::Transaction;
 use binlog_catalog::internals::{QualifiedName, is_undo_mark};
 use binlog_catalog::packed::limit_cache;

@@ -6,8 +6,8 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use binlog_accidents::incidents::{Incident, RecentIncidents, Verb};
-use binlog_accidents::{Accident, AccidentKind, Detector};
+use binlog_anomaly::incidents::{Incident, RecentIncidents, Verb};
+use binlog_anomaly::{Accident, AccidentKind, Detector};
 use binlog_catalog::internals::QualifiedName;
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::PrewriteValue;

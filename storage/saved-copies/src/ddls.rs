@@ -1,7 +1,7 @@
 //! Finds the DDLs in a pump's store that removed data from the selected tables.
 
-use binlog_accidents::damage::{DamagedTable, damaged_tables};
-use binlog_accidents::deletes_data;
+use binlog_anomaly::damage::{DamagedTable, damaged_tables};
+use binlog_anomaly::deletes_data;
 use binlog_catalog::TableFilter;
 use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA, SCRATCH_PREFIX, undone_job};
 use binlog_catalog::meta::job_type;

@@ -1,7 +1,7 @@
 //! Chooses the columns and the snapshot timestamp of a copy.
 
-use binlog_accidents::damage::{Damage, DamagedTable, json_of};
-use binlog_accidents::narrows;
+use binlog_anomaly::damage::{Damage, DamagedTable, json_of};
+use binlog_anomaly::narrows;
 use binlog_catalog::Column;
 use binlog_catalog::meta::{job_key, parse_table, table_key};
 use binlog_proto::saved::SavedCopy;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_accidents::{definition_bytes, deletes_data};
+use binlog_anomaly::{definition_bytes, deletes_data};
 use binlog_catalog::TableFilter;
 use binlog_cluster::PdClient;
 use binlog_index::Decoder;

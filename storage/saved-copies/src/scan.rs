@@ -1,7 +1,7 @@
 //! Reads the next page of a copy from TiKV. The copy's header holds all the state needed to resume
 //! after a restart.
 
-use binlog_accidents::damage::{DamagedTable, json_of};
+use binlog_anomaly::damage::{DamagedTable, json_of};
 use binlog_catalog::internals::{StoredRows, counter_key};
 use binlog_cluster::KeyValue;
 use binlog_proto::saved::{Cursor, Page, SavedCopy, StoredRow};

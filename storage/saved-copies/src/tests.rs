@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use binlog_accidents::damage::{Damage, DamagedTable};
+use binlog_anomaly::damage::{Damage, DamagedTable};
 use binlog_catalog::internals::StoredRows;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{ColumnType, TableBuilder, TableRef, Value};

@@ -3,7 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
-use binlog_disk::FREEING_STEP_BYTES;
+use binlog_fs::FREEING_STEP_BYTES;
 use rocksdb::properties::{LIVE_SST_FILES_SIZE, num_files_at_level};
 use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile};
 

@@ -118,7 +118,7 @@ pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
         }
     }
     if !flaws.is_empty() {
-        binlog_disk::sync_dir(dir).map_err(file_error(dir))?;
+        binlog_fs::sync_dir(dir).map_err(file_error(dir))?;
     }
     for flaw in flaws {
         flaw.mend(&flaw.path).and_then(|file| file.sync_all()).map_err(file_error(&flaw.path))?;
@@ -130,7 +130,7 @@ pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
 /// the others.
 pub(super) fn mend_in_copy(dir: &Path, flaws: &[Flaw]) -> Result<TempDir, Error> {
     let parent = std::env::temp_dir();
-    let copy = binlog_disk::private_temp_dir(&parent, ".tmp").map_err(file_error(&parent))?;
+    let copy = binlog_fs::private_temp_dir(&parent, ".tmp").map_err(file_error(&parent))?;
     let follows_lost_entry = |path: &PathBuf| {
         flaws.iter().any(|flaw| match &flaw.kind {
             FlawKind::LostEntry { later_files } => later_files.contains(path),

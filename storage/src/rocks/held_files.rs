@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use binlog_disk::HeldFile;
+use binlog_fs::HeldFile;
 use parking_lot::Mutex;
 use rocksdb::{ColumnFamily, DB, LiveFile};
 
@@ -135,7 +135,7 @@ fn start_thread(files: Weak<Files>) -> bool {
 mod tests {
     use std::fs::{self, File};
 
-    use binlog_disk::FREEING_STEP_BYTES;
+    use binlog_fs::FREEING_STEP_BYTES;
 
     use super::*;
 

@@ -7,7 +7,7 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::path::Path;
 
-use binlog_disk::FileLock;
+use binlog_fs::FileLock;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
 

@@ -41,7 +41,7 @@ fn create_dir(dir: &Path) -> io::Result<()> {
         return Ok(());
     }
     fs::create_dir_all(dir)?;
-    binlog_disk::sync_dir(&dir.join(".."))
+    binlog_fs::sync_dir(&dir.join(".."))
 }
 
 /// Finds out why RocksDB cannot open a database for writing.

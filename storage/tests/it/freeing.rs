@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use binlog_disk::FREEING_STEP_BYTES;
+use binlog_fs::FREEING_STEP_BYTES;
 use binlog_storage::internals::{CopyDb, CopyId};
 use binlog_storage::{ImportedRecords, Store, Tuning};
 use binlog_types::{CommitTs, JobId};

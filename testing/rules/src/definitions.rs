@@ -1,10 +1,10 @@
-//! Only `crates/database` asks a server for the definition of a table.
+//! Only `common/sql-client` asks a server for the definition of a table.
 
 use crate::sources;
 
 /// The owner, the crate that answers such queries at the MySQL port, and what is not shipped.
 const ALLOWED: [&str; 6] =
-    ["crates/database/", "crates/query/", "testing/", "testdata/", "benches/", "fuzz/"];
+    ["common/sql-client/", "drainer/mysql-query/", "testing/", "testdata/", "benches/", "fuzz/"];
 
 /// How the views of `information_schema` begin that show sessions, jobs and servers.
 const ACTIVITY_VIEWS: [&str; 4] = ["processlist", "ddl_jobs", "cluster_", "tidb_servers_info"];
@@ -33,7 +33,7 @@ fn only_the_crate_database_asks_for_definitions() {
         let queries = product.filter(|line| asks_for_a_definition(line));
         found.extend(queries.map(|line| format!("{}: {}", source.path, line.trim())));
     }
-    assert!(found.is_empty(), "use or add a reader in binlog_database::definitions: {found:#?}");
+    assert!(found.is_empty(), "use or add a reader in binlog_sql_client::definitions: {found:#?}");
 }
 
 #[test]

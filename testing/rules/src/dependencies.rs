@@ -21,7 +21,7 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
     ("binlog-types", &["tokio", "prost"], "the types do no I/O"),
     ("binlog-sink", &["rocksdb", "clap"], "the drainer links the sink"),
     ("binlog-snapshot", &["rocksdb"], "the drainer must be able to copy tables"),
-    ("binlog-pull", &["rocksdb", "clap"], "the drainer links the reader of pumps"),
+    ("binlog-pump-client", &["rocksdb", "clap"], "the drainer links the reader of pumps"),
 ];
 
 /// Crates with a program. Only three others may import them: `tools` starts all programs for the
@@ -97,20 +97,68 @@ fn no_crate_imports_a_program() {
     }
 }
 
-/// The crates in the table of ARCHITECTURE.md, from the top to the bottom, as package names.
-fn layers() -> Vec<String> {
+/// Each component, and the other components that its crates may use.
+const COMPONENTS: [(&str, &[&str]); 6] = [
+    ("tools", &["server", "drainer", "reparo", "storage", "common"]),
+    ("server", &["storage", "common"]),
+    ("reparo", &["storage", "common"]),
+    ("drainer", &["common"]),
+    ("storage", &["common"]),
+    ("common", &[]),
+];
+
+/// The folders of the crates in the table of ARCHITECTURE.md, from the top to the bottom.
+fn folders() -> Vec<String> {
     let text = std::fs::read_to_string(sources::root().join("ARCHITECTURE.md")).unwrap();
     let section = text.split("## Crates").nth(1).unwrap().split("\n## ").next().unwrap();
     let rows = section
         .lines()
-        .filter_map(|line| line.split('|').nth(2)?.trim().strip_prefix('`')?.strip_suffix('`'));
-    rows.map(|folder| format!("binlog-{}", folder.trim_start_matches("crates/"))).collect()
+        .filter_map(|line| line.split('|').nth(1)?.trim().strip_prefix('`')?.strip_suffix('`'));
+    rows.map(str::to_owned).collect()
+}
+
+/// The name of the package in a folder.
+fn package(folder: &str) -> String {
+    let name = format!("binlog-{}", folder.rsplit('/').next().unwrap());
+    let manifest = std::fs::read_to_string(sources::root().join(folder).join("Cargo.toml"));
+    assert!(manifest.expect(folder).contains(&format!("name = \"{name}\"")), "{folder}: {name}");
+    name
+}
+
+#[test]
+fn components_depend_on_each_other_only_along_the_arrows() {
+    let linked = Metadata::load().linked;
+    let folders = folders();
+    let component_of: BTreeMap<String, &str> =
+        folders.iter().map(|folder| (package(folder), folder.split('/').next().unwrap())).collect();
+    for (name, own) in &component_of {
+        let (_, allowed) = COMPONENTS.iter().find(|(known, _)| known == own).expect(own);
+        for dependency in &linked[name] {
+            let Some(other) = component_of.get(dependency) else { continue };
+            assert!(
+                other == own || allowed.contains(other),
+                "{name} in {own}/ uses {dependency} in {other}/: move the shared code to common/"
+            );
+        }
+    }
+}
+
+/// A stale override would only cause a warning, and build a hot crate for size.
+#[test]
+fn profile_overrides_name_existing_crates() {
+    let linked = Metadata::load().linked;
+    let manifest = std::fs::read_to_string(sources::root().join("Cargo.toml")).unwrap();
+    let profiles = manifest.split_once("[profile.dev]").unwrap().1;
+    let names = profiles.lines().filter_map(|line| Some(line.split_once(" = {")?.0));
+    for name in names.filter(|name| name.starts_with("binlog-")) {
+        assert!(linked.contains_key(name), "Cargo.toml overrides the profile of {name}");
+    }
 }
 
 #[test]
 fn crates_use_only_crates_below_them() {
     let linked = Metadata::load().linked;
-    let layers = layers();
+    let layers = Vec::from_iter(folders().iter().map(|folder| package(folder)));
     let place = |name: &str| layers.iter().position(|layer| layer == name);
     for (name, dependencies) in linked.iter().filter(|(name, _)| name.starts_with("binlog-")) {
         let Some(own) = place(name) else {

@@ -53,11 +53,11 @@ fn no_file_is_too_long() {
 /// The folders of the crates whose public items stay compatible.
 const LIBRARY: [&str; 7] = [
     "storage",
-    "crates/range",
-    "crates/render",
-    "crates/catalog",
-    "crates/types",
-    "crates/proto",
+    "reparo/range",
+    "reparo/render",
+    "common/catalog",
+    "common/types",
+    "common/proto",
     "reparo",
 ];
 
@@ -70,10 +70,11 @@ fn all_but_the_library_says_that_it_is_internal() {
             None if source.path.ends_with("/internals.rs") => true,
             None => continue,
         };
-        let says_so = source.text.lines().take(6).any(|line| line.contains(" is internal: "));
+        let mut header = source.text.lines().take_while(|line| line.starts_with("//!"));
+        let says_so = header.any(|line| line.contains(" is internal: "));
         assert_eq!(
             says_so, is_internal,
-            "the first lines of {} must say whether it is internal",
+            "the header of {} must say whether it is internal",
             source.path
         );
     }

@@ -200,7 +200,7 @@ fn files_do_not_import_each_other_in_a_circle() {
     let sources = sources::with_extension("rs");
     let folders: BTreeSet<&str> =
         sources.iter().filter_map(|source| Some(source.path.split_once("/src/")?.0)).collect();
-    assert!(folders.contains("storage") && folders.contains("crates/sink"), "{folders:?}");
+    assert!(folders.contains("storage") && folders.contains("common/sink"), "{folders:?}");
     for folder in folders {
         let files = files(folder, &sources);
         let graph =

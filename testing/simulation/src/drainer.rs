@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use binlog_pull::RecordBatch;
+use binlog_pump_client::RecordBatch;
 use binlog_sink::internals::{Jobs, Statements};
 use binlog_sink::{Checkpoint, Submissions};
 use binlog_types::{CommitTs, Range, SchemaVersion};

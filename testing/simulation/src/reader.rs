@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use binlog_pull::RecordBatch;
-use binlog_pull::internals::Merge;
+use binlog_pump_client::RecordBatch;
+use binlog_pump_client::internals::Merge;
 use binlog_types::{CommitTs, Range, RecordId};
 
 use crate::scheduler::Scheduler;

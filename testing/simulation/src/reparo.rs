@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::Transaction;
-use binlog_changes::internals::net_changes;
+use binlog_net_changes::internals::net_changes;
 use binlog_types::{CommitTs, Range};
 use rand::seq::IteratorRandom as _;
 

@@ -10,7 +10,7 @@ use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Row, RowChange, TableBuilder, TableRef, Transaction,
     Value as Cell,
 };
-use binlog_pull::Record;
+use binlog_pump_client::Record;
 use binlog_types::{SchemaVersion, TableId};
 use bytes::Bytes;
 

@@ -9,8 +9,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use binlog_proto::store::ScanResponse;
-use binlog_pull::internals::{ByteBudget, Inbox, Merge, receive};
-use binlog_pull::{Error, Member, RecordBatch};
+use binlog_pump_client::internals::{ByteBudget, Inbox, Merge, receive};
+use binlog_pump_client::{Error, Member, RecordBatch};
 use binlog_types::{CommitTs, Gap, GapReason, NodeId, Range};
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;

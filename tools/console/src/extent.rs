@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use binlog_inspect::Window;
-use binlog_monitor::page::Tone;
 use binlog_range::RangeSettings;
+use binlog_status_page::page::Tone;
 use binlog_types::{CommitTs, Range};
 use maud::{Markup, html};
 

@@ -1,10 +1,10 @@
 //! The anomalies in a range: incidents, new update groups, bursts of small transactions, and the
 //! largest delete.
 
-use binlog_accidents::incidents::Incident;
-use binlog_accidents::{Accident, AccidentKind, Undone};
+use binlog_anomaly::incidents::Incident;
+use binlog_anomaly::{Accident, AccidentKind, Undone};
 use binlog_inspect::{Activity, TransactionSummary, UpdateGroup};
-use binlog_monitor::page::Tone;
+use binlog_status_page::page::Tone;
 use binlog_types::CommitTs;
 use maud::{Markup, html};
 

@@ -1,8 +1,8 @@
 //! The updates of the selected tables, grouped by the columns that they change.
 
-use binlog_accidents::Undone;
+use binlog_anomaly::Undone;
 use binlog_inspect::{Activity, UpdateGroup};
-use binlog_monitor::page::{Tone, badge};
+use binlog_status_page::page::{Tone, badge};
 use binlog_task::advice::common_flags::table_argument;
 use maud::{Markup, html};
 

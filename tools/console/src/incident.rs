@@ -1,7 +1,7 @@
 //! The components of an incident's card.
 
-use binlog_accidents::deletes_data;
-use binlog_accidents::incidents::{Incident, Verb};
+use binlog_anomaly::deletes_data;
+use binlog_anomaly::incidents::{Incident, Verb};
 use binlog_inspect::incidents::{details, search_start, statement_of};
 use binlog_types::Range;
 use maud::{Markup, html};

@@ -20,8 +20,8 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::Response;
 use axum::routing::get;
 use axum::{Extension, Router};
-use binlog_monitor::page::refreshing;
 use binlog_range::{RangeFeed, Source};
+use binlog_status_page::page::refreshing;
 use maud::{Markup, html};
 
 use self::samples::{Sample, Samples};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use binlog_monitor::page::Page;
+use binlog_status_page::page::Page;
 use binlog_task::reading::progress_bar::with_progress;
 use maud::{Markup, PreEscaped, html};
 use tokio::runtime::Handle;

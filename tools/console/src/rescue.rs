@@ -7,14 +7,14 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use axum::extract::{Query, State};
 use axum::response::Response;
-use binlog_accidents::Undone;
+use binlog_anomaly::Undone;
 use binlog_cli::{shell_word, split_list};
-use binlog_database::Destination;
 use binlog_inspect::incidents::details;
-use binlog_monitor::page::Tone;
 use binlog_rescue::{
     Cluster, DEFAULT_BATCH_ROWS, GroupAnswers, Listing, Request, RescueSettings, preview,
 };
+use binlog_sql_client::Destination;
+use binlog_status_page::page::Tone;
 use binlog_task::Context;
 use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::selection::text_search::TextSearch;

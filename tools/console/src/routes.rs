@@ -27,7 +27,7 @@ pub(crate) fn router(console: Console, access: Access) -> Router {
         .route("/window", get(window::page))
         .route("/console.css", get(style))
         .route("/console.js", get(script))
-        .merge(binlog_monitor::page::assets())
+        .merge(binlog_status_page::page::assets())
         .layer(from_fn_with_state(Arc::new(access), access::check))
         .with_state(Arc::new(console))
 }

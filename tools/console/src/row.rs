@@ -7,7 +7,7 @@ use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_catalog::Event;
 use binlog_inspect::{SeenEvent, deletes_rows};
-use binlog_monitor::page::{Tone, badge};
+use binlog_status_page::page::{Tone, badge};
 use binlog_task::advice::shell::Subcommand;
 use maud::{Markup, html};
 

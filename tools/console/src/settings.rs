@@ -4,11 +4,11 @@
 use std::ffi::OsString;
 use std::sync::LazyLock;
 
-use binlog_changes::MemoryLimits;
 use binlog_cli::{EarlyExit, Flag, Group, HostPort, Program, ServerUrl, absolute_path};
-use binlog_database::MySqlDestination;
+use binlog_net_changes::MemoryLimits;
 use binlog_range::{FileDecoding, RangeSettings, Source};
 use binlog_reparo::{Command, Flags, LogSettings, WindowSettings, inherited_flags};
+use binlog_sql_client::MySqlDestination;
 use binlog_task::Context;
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::advice::inherited_flags::InheritedFlags;

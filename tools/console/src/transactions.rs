@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use axum::extract::{Query, State};
 use axum::response::Response;
-use binlog_accidents::Detector;
+use binlog_anomaly::Detector;
 use binlog_catalog::Event;
 use binlog_inspect::SeenEvent;
-use binlog_monitor::page::{Tone, badge};
+use binlog_status_page::page::{Tone, badge};
 use binlog_task::advice::shell::Subcommand;
 use binlog_task::reading::counts::RowCounts;
 use binlog_task::request::Histogram;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::response::Response;
 use binlog_inspect::{BackupWindow, Window};
-use binlog_monitor::page::Tone;
+use binlog_status_page::page::Tone;
 use binlog_task::advice::shell::Subcommand;
 use binlog_types::{CommitTs, Range, SourceGap};
 use maud::{Markup, html};

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use anyhow::Context as _;
-use binlog_disk::{create_dir, replace_shared_file};
+use binlog_fs::{create_dir, replace_shared_file};
 use binlog_types::{ClockHandle, Ts};
 use jiff::tz::TimeZone;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use binlog_catalog::internals::SqlName as _;
 use binlog_cluster::{NodeKind, NodeStatus, Registry};
-use binlog_monitor::TableReport;
+use binlog_status_page::TableReport;
 use binlog_types::{CommitTs, local_time};
 use hyper::Method;
 use tokio::time::Instant;

@@ -10,7 +10,7 @@ use std::io::{self, BufWriter, Write};
 
 use anyhow::Context as _;
 use binlog_catalog::Event;
-use binlog_pull::{MergedStream, Record};
+use binlog_pump_client::{MergedStream, Record};
 use binlog_range::{RangeFeed, RangeReader, RangeSettings};
 use binlog_render::Format;
 use binlog_types::{Range, RecordId, utc};

@@ -4,7 +4,7 @@ use std::io::Write;
 
 use anyhow::Context as _;
 use binlog_proto::binlog::PrewriteValue;
-use binlog_pull::Record;
+use binlog_pump_client::Record;
 use binlog_render::hex;
 use binlog_types::utc;
 use prost::Message;

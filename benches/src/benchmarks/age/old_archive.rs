@@ -28,7 +28,7 @@ pub(super) fn fabricate(
         "peers_polled_at": CommitTs::ZERO,
         "schema": { "name": "", "version": store.schema_version(), "sha256": "" },
     });
-    let manifest = binlog_disk::checksum::add_to_json(&format!("{manifest:#}"));
+    let manifest = binlog_fs::checksum::add_to_json(&format!("{manifest:#}"));
     let folder = format!("store-{}", store.uuid());
     let dir = server.dir().join(&folder);
     std::fs::create_dir(&dir)?;

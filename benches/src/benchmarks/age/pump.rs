@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use binlog_archive::{Archiver, History, Upload};
-use binlog_bucket::Bucket;
 use binlog_catalog::Table;
 use binlog_index::{Counting, IndexDirectory, Indexer, Progress, Selection, SelectiveScan};
+use binlog_object_store::Bucket;
 use binlog_storage::Store;
 use binlog_testkit::S3Server;
 use binlog_types::{CommitTs, Range};

@@ -7,8 +7,8 @@ use anyhow::Context as _;
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, Transaction, Value,
 };
-use binlog_database::{Destination, MySqlDestination};
 use binlog_sink::{Sink, SinkOptions};
+use binlog_sql_client::{Destination, MySqlDestination};
 use binlog_testkit::Mariadb;
 use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 use sqlx::ConnectOptions as _;

@@ -24,7 +24,7 @@ pub trait PayloadReader: Debug + Send + Sync {
     fn read_at(&self, offset: u64, out: &mut [u8]) -> std::io::Result<()>;
 }
 
-impl PayloadReader for binlog_disk::Spool {
+impl PayloadReader for binlog_fs::Spool {
     fn len(&self) -> u64 {
         self.span().len()
     }

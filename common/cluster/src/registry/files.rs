@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io, thread};
 
-use binlog_disk::{FileLock, replace_shared_file};
+use binlog_fs::{FileLock, replace_shared_file};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

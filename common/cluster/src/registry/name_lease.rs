@@ -10,7 +10,7 @@ use std::io::{self, Read as _, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
-use binlog_disk::FileLock;
+use binlog_fs::FileLock;
 
 use super::{Backend, Registry, files, run_blocking};
 use crate::registry::lease_holder::{LEASE_FOLDER, LeaseHolder};

@@ -134,7 +134,7 @@ mod tests {
         );
         fs::write(&path, text).unwrap();
         let file = DataFile {
-            location: binlog_bucket::Location::local(path),
+            location: binlog_object_store::Location::local(path),
             bytes: 0,
             is_csv: false,
             sha256: None,

@@ -3,7 +3,7 @@
 use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
-use binlog_bucket::Location;
+use binlog_object_store::Location;
 use binlog_types::{ClusterId, varint};
 use prost::Message as _;
 

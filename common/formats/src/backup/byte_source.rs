@@ -4,7 +4,7 @@ use std::io::{self, BufReader, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use binlog_bucket::{FileReader, Location};
+use binlog_object_store::{FileReader, Location};
 use flate2::read::MultiGzDecoder;
 use sha2::{Digest as _, Sha256};
 

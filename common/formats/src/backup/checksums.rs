@@ -3,7 +3,7 @@
 
 use std::io::{BufReader, ErrorKind, Seek as _, SeekFrom};
 
-use binlog_bucket::Location;
+use binlog_object_store::Location;
 use serde::Deserialize;
 
 use crate::backup::error::Error;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use binlog_bucket::Location;
+use binlog_object_store::Location;
 
 /// Why a backup cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -27,7 +27,7 @@ pub enum Error {
     },
     /// The URL of the backup is invalid.
     #[error(transparent)]
-    Url(#[from] binlog_bucket::Error),
+    Url(#[from] binlog_object_store::Error),
 }
 
 impl Error {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use binlog_bucket::Location;
 use binlog_catalog::ddl::{Statement, Subject};
+use binlog_object_store::Location;
 
 use crate::backup::byte_source::check_sha256;
 use crate::backup::checksums::Checksums;

@@ -6,7 +6,7 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use binlog_bucket::Location;
+use binlog_object_store::Location;
 use binlog_types::CommitTs;
 
 use crate::backup::br;

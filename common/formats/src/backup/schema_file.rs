@@ -3,9 +3,9 @@
 use std::io::Read as _;
 use std::sync::Arc;
 
-use binlog_bucket::Location;
 use binlog_catalog::internals::Verb;
 use binlog_catalog::sql::tokens;
+use binlog_object_store::Location;
 
 use crate::backup::byte_source;
 use crate::backup::error::Error;

@@ -7,8 +7,8 @@
 use std::fs;
 use std::time::Duration;
 
-use binlog_bucket::{Bucket, BucketUrl};
 use binlog_catalog::Event;
+use binlog_object_store::{Bucket, BucketUrl};
 use binlog_types::{ClockHandle, ClusterId, CommitTs, Doubt};
 
 use crate::files::uploader::{OldObjects, Uploader};

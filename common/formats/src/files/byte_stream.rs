@@ -2,7 +2,7 @@
 
 use std::io::{self, BufReader, Read};
 
-use binlog_bucket::Location;
+use binlog_object_store::Location;
 use flate2::read::MultiGzDecoder;
 
 const BUFFER_BYTES: usize = 1 << 20;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use binlog_bucket::Location;
+use binlog_object_store::Location;
 use binlog_types::{CommitTs, Gap, Range};
 
 use crate::files::byte_stream::open;

@@ -27,7 +27,7 @@ pub enum Error {
     },
     /// The bucket cannot be read or written.
     #[error(transparent)]
-    Bucket(#[from] binlog_bucket::Error),
+    Bucket(#[from] binlog_object_store::Error),
     /// The upload thread has panicked, or has already reported its error.
     #[error(
         "the upload of the binlog files has failed; start again to continue from the checkpoint"

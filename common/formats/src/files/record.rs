@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 use std::path::PathBuf;
 
-use binlog_disk::{Span, Spool};
+use binlog_fs::{Span, Spool};
 use bytes::Bytes;
 
 use crate::files::CorruptRecord;

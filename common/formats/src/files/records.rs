@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::vec::IntoIter;
 
-use binlog_bucket::Location;
 use binlog_catalog::Chunk;
+use binlog_object_store::Location;
 use binlog_types::{CommitTs, Range, StartTs};
 
 use crate::files::byte_stream::{ByteStream, open};

@@ -8,7 +8,7 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use binlog_bucket::{Bucket, Object};
+use binlog_object_store::{Bucket, Object};
 use binlog_types::CommitTs;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -33,7 +33,7 @@ pub(crate) fn close_file(path: &Path, index: u64, first: CommitTs) -> Result<Fil
     let time = Timestamp::from_millisecond(first.ts().physical() as i64).unwrap_or_default();
     let text = format!("{}-{first}", FileName::new(index, TimeZone::UTC.to_datetime(time)));
     let closed = path.with_file_name(&text);
-    binlog_disk::rename(path, &closed).map_err(Error::writing(path))?;
+    binlog_fs::rename(path, &closed).map_err(Error::writing(path))?;
     Ok(FileInfo {
         path: closed,
         name: FileName { index, first: Some(first), text },
@@ -44,7 +44,7 @@ pub(crate) fn close_file(path: &Path, index: u64, first: CommitTs) -> Result<Fil
 /// Prepares `dir` for a new writer. Afterwards it has only copies of the last objects, which tell
 /// the writer where to continue. Returns their paths.
 pub(crate) fn prepare(dir: &Path, bucket: &Bucket) -> Result<Vec<PathBuf>, Error> {
-    binlog_disk::create_dir(dir).map_err(Error::writing(dir))?;
+    binlog_fs::create_dir(dir).map_err(Error::writing(dir))?;
     let files = list_files(dir)?;
     let mut objects: Vec<FileName> =
         list_objects(bucket)?.into_iter().map(|(name, _)| name).collect();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use binlog_bucket::{Bucket, WriterLock};
+use binlog_object_store::{Bucket, WriterLock};
 use binlog_types::Backoff;
 use parking_lot::{Condvar, Mutex};
 

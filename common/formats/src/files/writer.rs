@@ -316,7 +316,7 @@ pub fn new_path(options: &WriterOptions, index: u64) -> (u64, PathBuf) {
 pub fn open_file(dir: &Path, path: &Path) -> Result<RecordFile, Error> {
     let open = || -> io::Result<RecordFile> {
         let file = RecordFile::open(path)?;
-        binlog_disk::sync_dir(dir)?;
+        binlog_fs::sync_dir(dir)?;
         Ok(file)
     };
     open().map_err(Error::writing(path))

@@ -86,7 +86,7 @@ fn create_file(
             .put_at(&mut bytes, offset, &body);
     }
     let path = options.dir.join(file_name(file));
-    binlog_disk::replace_file(&path, &bytes)?;
+    binlog_fs::replace_file(&path, &bytes)?;
     AppendFile::open(&path)
 }
 

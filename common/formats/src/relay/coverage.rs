@@ -7,7 +7,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use binlog_disk::replace_file;
+use binlog_fs::replace_file;
 use binlog_types::{ClusterId, CommitTs};
 use serde::{Deserialize, Serialize};
 
@@ -56,7 +56,7 @@ impl Coverage {
     pub fn load(dir: &Path) -> Result<Option<Self>, Error> {
         let path = dir.join(Self::FILE_NAME);
         let parse = |bytes: Vec<u8>| {
-            binlog_disk::checksum::verify(&bytes).map_err(io::Error::other)?;
+            binlog_fs::checksum::verify(&bytes).map_err(io::Error::other)?;
             Ok(serde_json::from_slice(&bytes)?)
         };
         match fs::read(&path).and_then(parse) {
@@ -73,7 +73,7 @@ impl Coverage {
         let path = dir.join(Self::FILE_NAME);
         let text = serde_json::to_string_pretty(self).map_err(io::Error::from);
         text.and_then(|text| {
-            replace_file(&path, binlog_disk::checksum::add_to_json(&text).as_bytes())
+            replace_file(&path, binlog_fs::checksum::add_to_json(&text).as_bytes())
         })
         .map_err(Error::file("write", &path))
     }

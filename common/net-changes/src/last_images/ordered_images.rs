@@ -5,7 +5,7 @@ use std::io;
 use std::vec::IntoIter;
 
 use binlog_catalog::{ChangeKind, Row, RowChange, TableRef, Transaction};
-use binlog_disk::Span;
+use binlog_fs::Span;
 use bytes::Bytes;
 
 use super::transaction_header::TransactionHeader;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Row, TableRef};
-use binlog_disk::{Span, Spool};
+use binlog_fs::{Span, Spool};
 
 use super::ordered_images::{ImageSource, OrderedImages, Pass, StoredImage};
 use super::transaction_header::TransactionHeader;

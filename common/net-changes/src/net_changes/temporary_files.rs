@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use binlog_disk::{Span, Spool};
+use binlog_fs::{Span, Spool};
 use binlog_types::{CommitTs, stable_hash};
 use bytes::{BufMut, Bytes};
 

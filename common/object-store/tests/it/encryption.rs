@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{Read as _, Seek as _, SeekFrom};
 
-use binlog_bucket::{Bucket, Error};
+use binlog_object_store::{Bucket, Error};
 use binlog_testkit::S3Server;
 
 use crate::{content, open};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_bucket::Error;
+use binlog_object_store::Error;
 use binlog_testkit::{S3Fault, S3Server};
 
 use crate::open;

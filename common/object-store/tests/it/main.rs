@@ -6,7 +6,7 @@ mod encryption;
 mod lock;
 mod objects;
 
-use binlog_bucket::Bucket;
+use binlog_object_store::Bucket;
 
 fn open(url: &str) -> Bucket {
     Bucket::open(&url.parse().unwrap()).unwrap()

@@ -3,7 +3,7 @@
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
 use std::time::Duration;
 
-use binlog_bucket::Error;
+use binlog_object_store::Error;
 use binlog_testkit::{S3Fault, S3Server};
 
 use crate::{content, open};
@@ -96,7 +96,10 @@ fn settings_that_fit_no_request_are_errors() {
     std::fs::write(&keys, "[default]\naws_access_key_id = a\u{7}b\naws_secret_access_key = c\n")
         .unwrap();
     let url = format!("{}&credentials-file={}", server.url("x"), keys.path().display());
-    assert!(matches!(binlog_bucket::Bucket::open(&url.parse().unwrap()), Err(Error::Url { .. })));
+    assert!(matches!(
+        binlog_object_store::Bucket::open(&url.parse().unwrap()),
+        Err(Error::Url { .. })
+    ));
     // The bucket's name cannot be put before this host.
     let url = format!("{}&endpoint=http://[::1]:9&force-path-style=false", server.url("x"));
     assert!(!open(&url).list().unwrap_err().is_transient());

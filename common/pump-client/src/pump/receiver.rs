@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use binlog_catalog::PayloadReader as _;
-use binlog_disk::Spool;
+use binlog_fs::Spool;
 use binlog_types::{CommitTs, NodeId, RecordId, StartTs};
 
 use crate::pump::advance::Advancer;

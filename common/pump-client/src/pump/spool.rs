@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use binlog_catalog::PayloadReader;
-use binlog_disk::Spool;
+use binlog_fs::Spool;
 use bytes::Bytes;
 
 /// A transaction with a larger payload is written to a file, and decoded in chunks. This does not

@@ -1,6 +1,6 @@
 //! Which pumps a stream asks to advance, and when. These pumps only note the requests.
 
-use binlog_pull::MergedStream;
+use binlog_pump_client::MergedStream;
 use binlog_testkit::{FakePump, eventually};
 use binlog_types::CommitTs;
 

@@ -8,7 +8,7 @@ use binlog_catalog::{Event, Start, TableFilter};
 use binlog_proto::binlog::{Binlog, PrewriteValue};
 use binlog_proto::store::SchemaObject;
 use binlog_proto::{PrewriteBody, prewrite_body};
-use binlog_pull::{Error, EventBatch, EventStream, Member};
+use binlog_pump_client::{Error, EventBatch, EventStream, Member};
 use binlog_testkit::{FakePump, fixtures};
 use binlog_types::CommitTs;
 use prost::Message as _;

@@ -13,7 +13,7 @@ use binlog_catalog::{
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::Binlog;
 use binlog_proto::store::SchemaObject;
-use binlog_pull::{
+use binlog_pump_client::{
     Error, EventBatch, EventFilter, EventStream, Member, SkippedCommits, StreamOptions,
 };
 use binlog_testkit::{FakePump, OriginalPump};

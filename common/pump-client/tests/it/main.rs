@@ -11,7 +11,7 @@ mod sharing;
 mod stream;
 mod tikv;
 
-use binlog_pull::Member;
+use binlog_pump_client::Member;
 use binlog_testkit::FakePump;
 use binlog_types::NodeId;
 

@@ -1,7 +1,7 @@
 //! Pulling from a pump that has no range service.
 
 use binlog_proto::binlog::Binlog;
-use binlog_pull::{Member, MergedStream};
+use binlog_pump_client::{Member, MergedStream};
 use binlog_testkit::OriginalPump;
 use binlog_types::NodeId;
 use bytes::Bytes;
@@ -42,5 +42,5 @@ async fn an_original_pump_is_pulled_through_its_own_service() {
     let mut foreign = options(4, Some(11));
     foreign.cluster.0 = 8;
     let error = MergedStream::new(foreign, vec![member]).next().await.unwrap_err();
-    assert!(matches!(error, binlog_pull::Error::WrongCluster { .. }), "{error}");
+    assert!(matches!(error, binlog_pump_client::Error::WrongCluster { .. }), "{error}");
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_pull::{Error, MergedStream, StreamOptions};
+use binlog_pump_client::{Error, MergedStream, StreamOptions};
 use binlog_testkit::FakePump;
 use binlog_types::CommitTs;
 

@@ -12,7 +12,7 @@ use binlog_catalog::{
 };
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::{Fragment, ScanResponse};
-use binlog_pull::{EventStream, FeedMember, StreamOptions};
+use binlog_pump_client::{EventStream, FeedMember, StreamOptions};
 use binlog_testkit::FakePump;
 use binlog_types::{CommitTs, NodeId, SchemaVersion, TableId};
 use bytes::Bytes;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_pull::{
+use binlog_pump_client::{
     Error, LastSeenStore, Member, MergedStream, PumpClient, ReaderState, RecordBatch,
     SchemaFetcher, StreamOptions,
 };

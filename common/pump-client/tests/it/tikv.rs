@@ -6,7 +6,7 @@ use binlog_catalog::meta::{self, JobSpec, job_type};
 use binlog_catalog::{ColumnType, Table, TableBuilder};
 use binlog_cluster::PdClient;
 use binlog_proto::store::{ObjectKind, SchemaObject};
-use binlog_pull::{SchemaSource as _, SchemaStart, TikvSchema};
+use binlog_pump_client::{SchemaSource as _, SchemaStart, TikvSchema};
 use binlog_testkit::FakeCluster;
 use binlog_types::{CommitTs, JobId, SchemaVersion, SystemClock, TableId, TlsConfig};
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use binlog_disk::replace_shared_file;
+use binlog_fs::replace_shared_file;
 use binlog_types::{CommitTs, SchemaVersion};
 
 use crate::{Checkpoint, Error};
@@ -52,7 +52,7 @@ impl FileCheckpoint {
     /// # Errors
     /// If a file operation fails. The old checkpoint then remains.
     pub(crate) fn save(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
-        let text = binlog_disk::checksum::add_to_toml(&format!(
+        let text = binlog_fs::checksum::add_to_toml(&format!(
             "consistent = {}\ncommitTS = {}\nschema-version = {}\n",
             checkpoint.consistent,
             checkpoint.commit_ts.as_i64(),
@@ -62,7 +62,7 @@ impl FileCheckpoint {
     }
 
     fn parse(&self, text: &str) -> Result<Option<Checkpoint>, Error> {
-        binlog_disk::checksum::verify(text.as_bytes())
+        binlog_fs::checksum::verify(text.as_bytes())
             .map_err(|mismatch| Error::ChangedSavepoint { path: self.path.clone(), mismatch })?;
         let Savepoint { commit_ts, schema_version, consistent } =
             toml::from_str(text).map_err(|error| {

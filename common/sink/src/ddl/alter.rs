@@ -5,7 +5,7 @@
 //! statement. The server's error then shows that the change was already made.
 
 use binlog_catalog::{Ddl, Index, TableRef};
-use binlog_database::names::{backtick, mysql_table};
+use binlog_sql_client::names::{backtick, mysql_table};
 
 use super::auto_increment::AutoIncrementChange;
 use super::column_changes::ColumnChanges;
@@ -125,7 +125,7 @@ mod tests {
     use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId, Zone};
 
     use super::*;
-    use binlog_database::DbKind;
+    use binlog_sql_client::DbKind;
 
     fn table() -> Table {
         TableBuilder::new(TableId(1), "t", SchemaVersion(1))

@@ -5,7 +5,7 @@
 //! at the end.
 
 use binlog_catalog::{Column, Table, flag};
-use binlog_database::names::backtick;
+use binlog_sql_client::names::backtick;
 
 use super::column::{DefaultFor, column_definition};
 use super::dialect::Dialect;

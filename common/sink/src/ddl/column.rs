@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use binlog_catalog::codec::PackedTime;
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Column, ColumnType, Ddl, TimeDefault, TimeKind, Value, flag, tp};
-use binlog_database::names::backtick;
-use binlog_database::{DbKind, literal};
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::{DbKind, literal};
 
 use super::dialect::Dialect;
 use super::expression::{with_explicit_collation, without_prefix_of_escaped_literals};

@@ -2,7 +2,7 @@
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, ColumnType, Ddl, Table, flag, tp};
-use binlog_database::names::{backtick, mysql_table};
+use binlog_sql_client::names::{backtick, mysql_table};
 
 use super::column::{DefaultFor, column_definition, ddl_time, interim_column};
 use super::conversion::{Conversion, ConversionStep, conversion};

@@ -6,7 +6,7 @@
 //! values.
 
 use binlog_catalog::{ColumnType, tp};
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 
 use super::dialect::Dialect;
 use super::numbering::Numbering;

@@ -5,7 +5,7 @@
 //! suspect.
 
 use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, doubt_about, tp};
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 use binlog_types::{Doubt, DoubtCause};
 
 use super::table_diff::TableDiff;

@@ -1,8 +1,8 @@
 //! Generates CREATE TABLE statements in the MySQL dialect.
 
 use binlog_catalog::{Index, Table, TableRef};
-use binlog_database::literal;
-use binlog_database::names::{backtick, mysql_table};
+use binlog_sql_client::literal;
+use binlog_sql_client::names::{backtick, mysql_table};
 
 use super::column::{DefaultFor, column_definition};
 use super::dialect::Dialect;
@@ -147,7 +147,7 @@ mod tests {
     use binlog_types::{SchemaVersion, TableId};
 
     use super::*;
-    use binlog_database::DbKind;
+    use binlog_sql_client::DbKind;
 
     fn shown(table: Table) -> String {
         let dialect = Dialect::new(DbKind::MariaDb, HashSet::new());

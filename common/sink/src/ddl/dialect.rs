@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 use binlog_types::Zone;
 
 use super::numbering::Numbering;

@@ -6,7 +6,7 @@
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
-use binlog_database::names::mysql_table;
+use binlog_sql_client::names::mysql_table;
 use binlog_types::{Doubt, DoubtCause};
 
 use super::dialect::Dialect;

@@ -10,7 +10,7 @@ use std::borrow::Cow;
 
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{Column, Table};
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 
 use super::dialect::Dialect;
 use crate::warn_once::WarnOnce;

@@ -7,9 +7,9 @@ use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{
     Column, ColumnType, Index, IndexColumn, Table, TableRef, doubt_about, flag, tp,
 };
-use binlog_database::definitions::{self, ColumnInfo, IndexPartInfo, Query};
-use binlog_database::describe::table_definition;
-use binlog_database::{DbKind, Session};
+use binlog_sql_client::definitions::{self, ColumnInfo, IndexPartInfo, Query};
+use binlog_sql_client::describe::table_definition;
+use binlog_sql_client::{DbKind, Session};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::sqlite::sqlite_type;
@@ -26,7 +26,7 @@ pub async fn existing_table_doubt(
     table: &TableRef,
     since: CommitTs,
     compares_bytes: bool,
-) -> Result<Option<Doubt>, binlog_database::Error> {
+) -> Result<Option<Doubt>, binlog_sql_client::Error> {
     let check = TableCheck { table, kind: session.kind(), compares_bytes };
     let columns = session.read(check.columns()).await?;
     let keys = session.read(check.keys()).await?;

@@ -5,8 +5,8 @@
 //! MySQL fills the column by AUTO_INCREMENT.
 
 use binlog_catalog::{Index, Table};
-use binlog_database::definitions::HIDDEN_KEY;
-use binlog_database::names::backtick;
+use binlog_sql_client::definitions::HIDDEN_KEY;
+use binlog_sql_client::names::backtick;
 
 use super::dialect::Dialect;
 use super::supported_parts::is_over_columns;

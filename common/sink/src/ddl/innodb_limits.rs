@@ -7,7 +7,7 @@
 use std::collections::HashSet;
 
 use binlog_catalog::{Column, Index, IndexColumn, Table, flag, tp};
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 
 use super::dialect::Dialect;
 use super::expression::has_collated_column;

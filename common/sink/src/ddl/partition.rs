@@ -15,8 +15,8 @@ mod sqlite_bounds;
 use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Table, TableRef, tp};
-use binlog_database::DbKind;
-use binlog_database::names::{backtick, double_quote, mysql_table, sqlite_table_name};
+use binlog_sql_client::DbKind;
+use binlog_sql_client::names::{backtick, double_quote, mysql_table, sqlite_table_name};
 
 pub(crate) use self::definition::PartitionText;
 use self::definition::{HASH, KEY, LIST, MAXVALUE, PartitionDefinition, PartitionInfo, RANGE};

@@ -10,8 +10,8 @@ use binlog_catalog::ddl::{split_batch, with_exact_strings};
 use binlog_catalog::internals::unpaired_column;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, SchemaChange, TableKind, TableRef};
-use binlog_database::DbKind;
-use binlog_database::names::{backtick, sqlite_table_name};
+use binlog_sql_client::DbKind;
+use binlog_sql_client::names::{backtick, sqlite_table_name};
 
 use super::dialect::Dialect;
 use super::doubts::is_rename;
@@ -323,7 +323,7 @@ impl Planner<'_> {
             feature,
             destination: self.dialect.name(),
             advice,
-            query: binlog_database::shorten_sql(&self.ddl.query),
+            query: binlog_sql_client::shorten_sql(&self.ddl.query),
         })
     }
 
@@ -358,7 +358,7 @@ impl Planner<'_> {
                           values of which old one",
                 destination: self.dialect.name(),
                 advice: "Run the DDL in the destination, then skip it (binlogctl skip)",
-                query: binlog_database::shorten_sql(&self.ddl.query),
+                query: binlog_sql_client::shorten_sql(&self.ddl.query),
             });
         }
         unsupported_features::report(self.dialect, Some(&before.table), after, self.warnings);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef};
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 use binlog_types::RecordId;
 use serde::{Deserialize, Serialize};
 

@@ -2,9 +2,9 @@
 //! queries.
 
 use binlog_catalog::{Column, Index, IndexColumn, Table, flag, tp};
-use binlog_database::names::backtick;
-use binlog_database::{DbKind, literal};
 use binlog_formats::mysql_binlog::COLLATIONS;
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::{DbKind, literal};
 
 use super::column::{DefaultFor, column_definition, default_text, stored_type};
 use super::create::index_definition;

@@ -10,8 +10,8 @@
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{Column, Ddl, Error, Index, Table, TableRef, TimeDefault, Value, tp};
-use binlog_database::literal::{push_hex_digits, sqlite_text};
-use binlog_database::names::{double_quote, sqlite_table, sqlite_table_name};
+use binlog_sql_client::literal::{push_hex_digits, sqlite_text};
+use binlog_sql_client::names::{double_quote, sqlite_table, sqlite_table_name};
 
 use super::column::ddl_time;
 use super::create::describe_table;

@@ -13,7 +13,7 @@
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Ddl, SchemaChange, TableKind, TableRef, tp};
-use binlog_database::names::mysql_table;
+use binlog_sql_client::names::mysql_table;
 use binlog_types::Zone;
 
 use super::create::{create_table, describe_table};
@@ -233,7 +233,7 @@ mod tests {
     use crate::ddl::dialect::Dialect;
     use crate::ddl::plan;
     use crate::ddl::recycle_bin::BinContents;
-    use binlog_database::DbKind;
+    use binlog_sql_client::DbKind;
 
     fn planned(job_type: u8, query: &str, changes: Vec<SchemaChange>) -> Vec<DdlStatement> {
         let ddl = Ddl {

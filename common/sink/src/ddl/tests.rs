@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use binlog_catalog::{ColumnType, Database, Ddl, SchemaChange, TableBuilder, TableKind, TableRef};
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId, Zone};
 
 use super::dialect::Dialect;

@@ -66,7 +66,7 @@ mod tests {
     use binlog_types::{SchemaVersion, TableId};
 
     use super::*;
-    use binlog_database::DbKind;
+    use binlog_sql_client::DbKind;
 
     #[test]
     fn new_features_are_logged() {

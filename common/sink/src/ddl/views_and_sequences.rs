@@ -3,8 +3,8 @@
 
 use binlog_catalog::ddl::creation_order;
 use binlog_catalog::{SchemaChange, Table, TableKind, TableRef};
-use binlog_database::names::backtick;
-use binlog_database::{DbKind, literal};
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::{DbKind, literal};
 use serde_json::Value as Json;
 
 use super::planner::Planner;

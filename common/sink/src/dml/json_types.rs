@@ -75,7 +75,7 @@ mod tests {
     use std::sync::Arc;
 
     use binlog_catalog::{ColumnType, TableBuilder, TableRef};
-    use binlog_database::DbKind;
+    use binlog_sql_client::DbKind;
     use binlog_types::{CommitTs, SchemaVersion, TableId};
 
     use super::*;

@@ -1,7 +1,7 @@
 //! Generates the condition that selects many rows by key, in the MySQL dialect.
 
 use binlog_catalog::{Row, Value};
-use binlog_database::{DbKind, literal};
+use binlog_sql_client::{DbKind, literal};
 
 use super::statement::{push_value, quoted_column};
 use crate::sql::layout::Layout;

@@ -13,7 +13,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Row, Value, tp};
-use binlog_database::literal;
+use binlog_sql_client::literal;
 use binlog_types::CommitTs;
 
 use super::json_types::{changes_only_json_types, may_hide_json_types};
@@ -167,7 +167,7 @@ fn sort_number_and_key(layout: &Layout, row: &Row) -> (i128, String) {
 #[cfg(test)]
 mod tests {
     use binlog_catalog::{ColumnType, TableBuilder, TableRef};
-    use binlog_database::DbKind;
+    use binlog_sql_client::DbKind;
     use binlog_types::{SchemaVersion, TableId};
 
     use super::*;

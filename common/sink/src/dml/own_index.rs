@@ -4,7 +4,7 @@
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::partial_unique_indexes;
 use binlog_catalog::{Index, IndexColumn, Table};
-use binlog_database::definitions::HIDDEN_KEY;
+use binlog_sql_client::definitions::HIDDEN_KEY;
 
 /// A unique index of the destination.
 #[derive(Clone, Debug, PartialEq, Eq)]

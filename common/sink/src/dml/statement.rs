@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use binlog_catalog::{Column, IndexColumn, Row, Value, tp};
-use binlog_database::names::{backtick, mysql_table};
-use binlog_database::{DbKind, literal};
+use binlog_sql_client::names::{backtick, mysql_table};
+use binlog_sql_client::{DbKind, literal};
 use jiff::Timestamp;
 
 use crate::sql::json;

@@ -6,7 +6,7 @@
 //! about it.
 
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
-use binlog_database::error_class::server_code;
+use binlog_sql_client::error_class::server_code;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::{Doubts, lock, names};

@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange, TableRef, doubt_about};
-use binlog_database::Destination;
+use binlog_sql_client::Destination;
 use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause, JobId};
 
 use self::list::List;
@@ -111,7 +111,7 @@ impl Doubts {
             return Ok(());
         }
         let location = location.clone();
-        let statement = binlog_database::shorten_sql(sql);
+        let statement = binlog_sql_client::shorten_sql(sql);
         Err(Error::RowNotFound { location, action, expected, found, statement })
     }
 

@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use binlog_database::{Destination, OwnTable, Session};
+use binlog_sql_client::{Destination, OwnTable, Session};
 use binlog_types::ClusterId;
 use serde::{Deserialize, Serialize};
 
@@ -87,7 +87,7 @@ impl Place {
         let text = serde_json::to_string(&Saved { version, doubts: list });
         let text = text.map_err(|error| self.error(error.to_string()))?;
         match self {
-            Place::File(path) => binlog_disk::replace_shared_file(path, text.as_bytes())
+            Place::File(path) => binlog_fs::replace_shared_file(path, text.as_bytes())
                 .map_err(|error| self.error(error.to_string())),
             Place::Table { destination, schema, table, cluster } => {
                 let mut session = Session::open_with_retry(destination).await?;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, Event, SchemaChange, SequenceValue, Table, Transaction};
-use binlog_database::MySqlDestination;
-use binlog_database::error_class::{ErrorClass, classify};
-use binlog_database::server_identity::ServerInstance;
+use binlog_sql_client::MySqlDestination;
+use binlog_sql_client::error_class::{ErrorClass, classify};
+use binlog_sql_client::server_identity::ServerInstance;
 use binlog_types::{CommitTs, JobId, RecordId, TableId};
 
 use crate::ddl::dialect::Dialect;
@@ -439,7 +439,7 @@ fn open_pipeline(
 ) -> Pipeline {
     let workers = (0..options.workers).map(|id| {
         let mark = options.loopback_marks.map(|marks| loopback::update_mark_statement(marks, id));
-        let inner = binlog_database::connection::Connection::for_rows(
+        let inner = binlog_sql_client::connection::Connection::for_rows(
             destination,
             Arc::clone(instance),
             mark,

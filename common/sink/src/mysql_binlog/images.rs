@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 
 use binlog_catalog::{Column, Index, Row, Table, Value};
-use binlog_database::literal::{decode_text, is_latin1};
+use binlog_sql_client::literal::{decode_text, is_latin1};
 
 use super::tables::MappedTable;
 use super::virtual_columns::is_virtual;

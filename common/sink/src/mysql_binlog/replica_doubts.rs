@@ -2,7 +2,7 @@
 //! complete.
 
 use binlog_catalog::{Ddl, doubt_about};
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 use binlog_types::{Doubt, DoubtCause};
 
 use crate::ddl::conversion_doubts::conversion_doubts;

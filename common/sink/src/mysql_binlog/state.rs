@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
-use binlog_disk::checksum;
 use binlog_formats::mysql_binlog::{Position, Uuid, file_numbers, history};
+use binlog_fs::checksum;
 use binlog_types::CommitTs;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -125,7 +125,7 @@ impl State {
     }
 
     pub(super) fn save(&self, dir: &Path) -> io::Result<()> {
-        binlog_disk::replace_file(
+        binlog_fs::replace_file(
             &dir.join(FILE_NAME),
             checksum::add_to_json(&serde_json::to_string(self)?).as_bytes(),
         )

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{IndexColumn, RowChange, TableRef};
-use binlog_database::literal::is_latin1;
 use binlog_formats::mysql_binlog::TableMap;
+use binlog_sql_client::literal::is_latin1;
 use binlog_types::TableId;
 
 use super::virtual_columns::{VirtualColumns, is_virtual};

@@ -8,8 +8,8 @@
 use std::collections::HashMap;
 
 use binlog_catalog::{Column, Row, Value, tp};
-use binlog_database::DbKind;
-use binlog_database::names::backtick;
+use binlog_sql_client::DbKind;
+use binlog_sql_client::names::backtick;
 use sha2::{Digest as _, Sha256};
 
 use super::json;

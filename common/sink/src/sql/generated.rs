@@ -3,7 +3,7 @@
 
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Row, Table, Value, tp};
-use binlog_database::literal;
+use binlog_sql_client::literal;
 
 use super::json;
 use super::layout::Layout;

@@ -9,8 +9,8 @@ use std::fmt::Write as _;
 
 use binlog_catalog::codec::{JsonScalar, ScalarType};
 use binlog_catalog::{JsonBinary, Row, Value, tp};
-use binlog_database::names::backtick;
-use binlog_database::{DbKind, literal};
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::{DbKind, literal};
 
 use super::json_doubles::{ExactPart, exact_parts};
 use super::layout::Layout;

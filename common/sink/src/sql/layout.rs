@@ -1,8 +1,8 @@
 //! Decides which columns of a table the sink writes, and by which columns it finds a row.
 
 use binlog_catalog::{Column, IndexColumn, Row, Table, TableRef, Value};
-use binlog_database::DbKind;
-use binlog_database::literal::is_latin1;
+use binlog_sql_client::DbKind;
+use binlog_sql_client::literal::is_latin1;
 use binlog_types::{CommitTs, hides_values};
 
 use crate::dml::conflict::UniqueKeys;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use binlog_catalog::TableRef;
-use binlog_database::DbKind;
-use binlog_database::names::{backtick, double_quote, mysql_table, sqlite_table};
+use binlog_sql_client::DbKind;
+use binlog_sql_client::names::{backtick, double_quote, mysql_table, sqlite_table};
 
 /// The SQL syntax of a destination. MariaDB and TiDB use MySQL's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

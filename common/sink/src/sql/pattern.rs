@@ -1,8 +1,8 @@
 //! Conditions that find a row by its values. Long values are compared by their length and checksum.
 
 use binlog_catalog::{Row, Table};
-use binlog_database::literal;
-use binlog_database::names::{backtick, double_quote};
+use binlog_sql_client::literal;
+use binlog_sql_client::names::{backtick, double_quote};
 
 use crate::dml::key_list::KeyList;
 use crate::dml::statement;

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{ChangeKind, Ddl, Row, Transaction};
-use binlog_database::{DbKind, literal};
+use binlog_sql_client::{DbKind, literal};
 
 use crate::ddl;
 use crate::ddl::dialect::Dialect;
@@ -112,7 +112,7 @@ pub fn render_ddl_sql(ddl: &Ddl, dialect: SqlDialect) -> Vec<String> {
             let mut lines = Vec::new();
             for statement in statements {
                 if let Some(schema) = &statement.default_schema {
-                    lines.push(format!("USE {};", binlog_database::names::backtick(schema)));
+                    lines.push(format!("USE {};", binlog_sql_client::names::backtick(schema)));
                 }
                 if let Some(zone) = &statement.time_zone {
                     lines.push(format!("SET time_zone = {};", literal::text(zone.name())));

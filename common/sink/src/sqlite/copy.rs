@@ -1,7 +1,7 @@
 //! Copies the rows of a table into the table that replaces it, and converts values to new types.
 
 use binlog_catalog::{Column, Value};
-use binlog_database::names::double_quote;
+use binlog_sql_client::names::double_quote;
 use sqlx::sqlite::SqliteConnection;
 use sqlx::{AssertSqlSafe, Row as _};
 

@@ -6,9 +6,9 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use binlog_catalog::{TableRef, Transaction};
-use binlog_database::DbKind;
-use binlog_database::definitions::Query;
-use binlog_database::names::sqlite_table_name;
+use binlog_sql_client::DbKind;
+use binlog_sql_client::definitions::Query;
+use binlog_sql_client::names::sqlite_table_name;
 use binlog_types::Doubt;
 use sqlx::sqlite::SqliteConnection;
 use sqlx::{AssertSqlSafe, Row as _};

@@ -1,7 +1,7 @@
 //! Writes rows to a SQLite file with multi-row statements.
 
 use binlog_catalog::{ChangeKind, IndexColumn, Row};
-use binlog_database::names::{double_quote, sqlite_table};
+use binlog_sql_client::names::{double_quote, sqlite_table};
 use binlog_types::CommitTs;
 use sqlx::query::Query;
 use sqlx::sqlite::{Sqlite, SqliteArguments, SqliteConnection};
@@ -371,7 +371,7 @@ pub(crate) async fn count_matching(
                 pattern.values,
             );
         }
-        let with_statement = &binlog_database::Error::in_statement(&sql);
+        let with_statement = &binlog_sql_client::Error::in_statement(&sql);
         let row = query.fetch_one(&mut *connection).await.map_err(with_statement)?;
         found += u64::try_from(row.try_get::<i64, _>(0).map_err(with_statement)?).unwrap_or(0);
     }

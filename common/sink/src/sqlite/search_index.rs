@@ -4,7 +4,7 @@
 use std::collections::{HashMap, HashSet};
 
 use binlog_catalog::{ChangeKind, Row};
-use binlog_database::names::{double_quote, sqlite_table};
+use binlog_sql_client::names::{double_quote, sqlite_table};
 use sqlx::AssertSqlSafe;
 use sqlx::sqlite::SqliteConnection;
 
@@ -56,7 +56,7 @@ pub(super) async fn remove(
 ) -> Result<(), Error> {
     for name in names {
         let sql = format!("DROP INDEX {name}");
-        run(connection, &sql).await.map_err(binlog_database::Error::in_statement(&sql))?;
+        run(connection, &sql).await.map_err(binlog_sql_client::Error::in_statement(&sql))?;
     }
     Ok(())
 }

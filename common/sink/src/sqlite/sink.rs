@@ -8,9 +8,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use binlog_catalog::{Ddl, Event, SchemaChange, TableRef, Transaction};
-use binlog_database::DbKind;
-use binlog_database::literal::sqlite_text;
-use binlog_database::names::{double_quote, sqlite_table, sqlite_table_name};
+use binlog_sql_client::DbKind;
+use binlog_sql_client::literal::sqlite_text;
+use binlog_sql_client::names::{double_quote, sqlite_table, sqlite_table_name};
 use binlog_types::{CommitTs, JobId, TableId};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqliteSynchronous};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
@@ -64,7 +64,7 @@ impl SqliteSink {
             .foreign_keys(false)
             .busy_timeout(Duration::from_secs(30))
             .disable_statement_logging();
-        let connect_error = |source| binlog_database::Error::Connect {
+        let connect_error = |source| binlog_sql_client::Error::Connect {
             destination: path.display().to_string(),
             source,
         };

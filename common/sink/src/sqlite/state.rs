@@ -12,9 +12,9 @@
 //! warning.
 
 use binlog_catalog::{Ddl, TableRef};
-use binlog_database::DbKind;
-use binlog_database::literal::sqlite_text;
-use binlog_database::names::sqlite_table;
+use binlog_sql_client::DbKind;
+use binlog_sql_client::literal::sqlite_text;
+use binlog_sql_client::names::sqlite_table;
 use binlog_types::{ClusterId, CommitTs, JobId, RecordId, StartTs};
 use sqlx::sqlite::SqliteConnection;
 use sqlx::{AssertSqlSafe, Row as _};

@@ -1,9 +1,9 @@
 //! Runs the statements of a DDL in a SQLite file.
 
 use binlog_catalog::Ddl;
-use binlog_database::Session;
-use binlog_database::literal::sqlite_text;
-use binlog_database::names::sqlite_table_name;
+use binlog_sql_client::Session;
+use binlog_sql_client::literal::sqlite_text;
+use binlog_sql_client::names::sqlite_table_name;
 use sqlx::sqlite::SqliteConnection;
 use sqlx::{AssertSqlSafe, Connection as _};
 
@@ -73,8 +73,10 @@ pub(crate) async fn alter_file(session: &mut Session, ddl: &Ddl) -> Result<(), E
     let planned =
         plan(&Dialect::sqlite(), ddl, &BinContents::default(), false, &mut WarnOnce::default())?;
     let begin = "BEGIN IMMEDIATE";
-    let mut transaction =
-        connection.begin_with(begin).await.map_err(binlog_database::Error::in_statement(begin))?;
+    let mut transaction = connection
+        .begin_with(begin)
+        .await
+        .map_err(binlog_sql_client::Error::in_statement(begin))?;
     run(&mut transaction, planned, false).await?;
-    Ok(transaction.commit().await.map_err(binlog_database::Error::in_statement("COMMIT"))?)
+    Ok(transaction.commit().await.map_err(binlog_sql_client::Error::in_statement("COMMIT"))?)
 }

@@ -49,7 +49,7 @@ pub(super) fn with_collations(dialect: &Dialect, statement: &Statement<'_>) -> S
 
 #[cfg(test)]
 mod tests {
-    use binlog_database::DbKind;
+    use binlog_sql_client::DbKind;
 
     use super::*;
 

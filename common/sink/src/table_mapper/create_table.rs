@@ -2,7 +2,7 @@
 
 use binlog_catalog::ddl::Statement;
 use binlog_catalog::{Ddl, TableRef};
-use binlog_database::StatementOutcome;
+use binlog_sql_client::StatementOutcome;
 
 use super::TableMapper;
 use super::error::MapperError as Error;

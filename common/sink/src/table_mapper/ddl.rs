@@ -5,7 +5,7 @@ use binlog_catalog::Ddl;
 use binlog_catalog::ddl::{Statement, StatementEffect, Subject, rename_tables};
 use binlog_catalog::internals::{Cursor, DdlKind, Object, SqlName as _, Verb};
 use binlog_catalog::sql::{Token, backtick, tokens};
-use binlog_database::{StatementOutcome, shorten_sql};
+use binlog_sql_client::{StatementOutcome, shorten_sql};
 use binlog_types::{Doubt, DoubtCause};
 
 use super::TableMapper;

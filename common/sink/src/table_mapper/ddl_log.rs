@@ -6,7 +6,7 @@
 
 use binlog_catalog::ddl::TextSchema;
 use binlog_catalog::{Ddl, SchemaChange};
-use binlog_database::Session;
+use binlog_sql_client::Session;
 use binlog_types::{ClusterId, CommitTs};
 
 use super::error::MapperError as Error;
@@ -27,7 +27,7 @@ impl DdlLog {
         options: &SinkOptions,
         checkpoint: CommitTs,
     ) -> Result<Self, Error> {
-        let sink_error = |source: binlog_database::Error| Error::Sink {
+        let sink_error = |source: binlog_sql_client::Error| Error::Sink {
             position: checkpoint,
             source: source.into(),
         };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use binlog_catalog::ddl::{Name, Statement, StatementEffect};
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Ddl, Event, SchemaChange, Table, TableRef};
-use binlog_database::names::backtick;
+use binlog_sql_client::names::backtick;
 use binlog_types::{CommitTs, SchemaVersion, TableId};
 
 use super::TableMapper;

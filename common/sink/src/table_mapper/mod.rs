@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{ChangeKind, Column, Row, Table, TableRef, Transaction};
-use binlog_database::{Destination, Session};
+use binlog_sql_client::{Destination, Session};
 use binlog_types::{CommitTs, StartTs};
 
 use self::ddl_log::DdlLog;

@@ -4,8 +4,8 @@
 use binlog_catalog::ddl::{Statement, Subject, rename_databases};
 use binlog_catalog::internals::{SqlName as _, Verb};
 use binlog_catalog::sql::tokens;
-use binlog_database::names::backtick;
-use binlog_database::{Session, definitions};
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::{Session, definitions};
 
 use crate::Error;
 

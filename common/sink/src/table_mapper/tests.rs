@@ -1,5 +1,5 @@
 use binlog_catalog::{Chunk, Column, ColumnType, Ddl, RowChange, TableBuilder, Value};
-use binlog_database::MySqlDestination;
+use binlog_sql_client::MySqlDestination;
 use binlog_testkit::{Mysql, SqlServer};
 use binlog_types::{JobId, SchemaVersion, TableId};
 

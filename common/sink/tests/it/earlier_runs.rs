@@ -2,8 +2,8 @@
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{ColumnType, Ddl, Event, Remarks, SchemaChange, TableBuilder};
-use binlog_database::Session;
 use binlog_sink::{Checkpoint, Sink, SinkOptions, TemporaryCheckpoint};
+use binlog_sql_client::Session;
 use binlog_testkit::Mariadb;
 use binlog_types::{ClusterId, CommitTs, JobId};
 

@@ -1,9 +1,9 @@
 //! MySQL 8.0 reads some doubles in a JSON text as their neighbours.
 
 use binlog_catalog::{ColumnType, Event, Row, TableRef, Value};
-use binlog_database::Session;
 use binlog_sink::bulk::insert_rows;
 use binlog_sink::{Sink, SqlDialect, render_dml_sql};
+use binlog_sql_client::Session;
 use binlog_testkit::ServerKind;
 
 use crate::support::{builder, created, delete, destination_of, in_db, insert, options, text, txn};

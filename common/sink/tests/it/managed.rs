@@ -2,8 +2,8 @@
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{ColumnType, Ddl, Event, SchemaChange, TableRef, flag, tp};
-use binlog_database::{Destination, MySqlDestination};
 use binlog_sink::{Sink, SinkOptions, TableMapper};
+use binlog_sql_client::{Destination, MySqlDestination};
 use binlog_testkit::Mysql;
 
 use crate::support::{

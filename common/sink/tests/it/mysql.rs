@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use binlog_catalog::{ColumnType, Event, SchemaChange, Table, TableRef, Value, flag, tp};
-use binlog_database::{Destination, MySqlDestination};
 use binlog_sink::{Sink, SinkOptions};
+use binlog_sql_client::{Destination, MySqlDestination};
 use binlog_testkit::{Mysql, ServerKind, SqlServer};
 
 use crate::support::{
@@ -36,7 +36,7 @@ async fn a_password_needs_no_tls() {
     let Destination::MySql(destination) = destination_of(&server) else { unreachable!() };
     let destination =
         MySqlDestination { user: "app".into(), password: "sécret".into(), ..destination };
-    binlog_database::Session::open(&Destination::MySql(destination))
+    binlog_sql_client::Session::open(&Destination::MySql(destination))
         .await
         .unwrap()
         .execute("DO 1")

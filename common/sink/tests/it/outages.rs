@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use binlog_catalog::{ColumnType, SchemaChange, TableRef};
-use binlog_database::{Destination, MySqlDestination, Session};
 use binlog_sink::{Checkpoint, Sink, SinkOptions};
+use binlog_sql_client::{Destination, MySqlDestination, Session};
 use binlog_testkit::{Mariadb, Mysql, ServerKind, SqlServer};
 use binlog_types::{CommitTs, SchemaVersion};
 

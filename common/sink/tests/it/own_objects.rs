@@ -1,8 +1,8 @@
 //! The user's indexes and triggers in a SQLite file outlast the rebuilding of their table.
 
 use binlog_catalog::{ColumnType, SchemaChange};
-use binlog_database::Session;
 use binlog_sink::Sink;
+use binlog_sql_client::Session;
 
 use crate::support::{Database, builder, created, ddl, in_db, insert, int, options, txn};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 
-use binlog_database::{Destination, MySqlDestination};
+use binlog_sql_client::{Destination, MySqlDestination};
 use binlog_testkit::SqlServer;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};

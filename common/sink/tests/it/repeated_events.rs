@@ -261,7 +261,7 @@ async fn a_restart_of_the_server_is_waited_for() {
                 .collect();
             let destination = crate::support::destination_of(&server);
             // With a lock on the last row, the sink cannot finish before the kill.
-            let mut holder = binlog_database::Session::open(&destination).await.unwrap();
+            let mut holder = binlog_sql_client::Session::open(&destination).await.unwrap();
             holder.execute("BEGIN").await.unwrap();
             let lock =
                 format!("INSERT INTO d.k VALUES ({}, -1) ON DUPLICATE KEY UPDATE v = -1", ROWS - 1);

@@ -1,8 +1,8 @@
 //! Session settings, checkpoint tables, loopback marks, and missing columns.
 
 use binlog_catalog::ColumnType;
-use binlog_database::{Destination, MySqlDestination};
 use binlog_sink::{Checkpoint, Error, LoopbackMarks, Sink, SinkOptions};
+use binlog_sql_client::{Destination, MySqlDestination};
 use binlog_testkit::{Mariadb, SqlServer};
 use binlog_types::{CommitTs, SchemaVersion};
 
@@ -268,13 +268,14 @@ async fn a_server_with_only_old_ciphers_is_reached_unless_tls_is_demanded() {
     ])
     .unwrap();
     let mut destination = mysql(&server);
-    binlog_database::Session::open(&Destination::MySql(destination.clone()))
+    binlog_sql_client::Session::open(&Destination::MySql(destination.clone()))
         .await
         .unwrap()
         .close()
         .await;
     destination.tls.ssl_ca = authority.ca().display().to_string();
-    let error = binlog_database::Session::open(&Destination::MySql(destination)).await.unwrap_err();
+    let error =
+        binlog_sql_client::Session::open(&Destination::MySql(destination)).await.unwrap_err();
     // sqlx reports a failed TLS handshake as invalid data.
     let sqlx::Error::Io(cause) = error.cause() else { panic!("{error}") };
     assert_eq!(cause.kind(), std::io::ErrorKind::InvalidData, "{error}");

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use binlog_catalog::{ColumnType, Event, SchemaChange, TableBuilder, TableRef};
-use binlog_database::Session;
 use binlog_sink::{ChangeFilter, Checkpoint, LoopbackMarks, Sink, SinkOptions};
+use binlog_sql_client::Session;
 use binlog_testkit::Mariadb;
 use binlog_types::{ClusterId, CommitTs};
 

@@ -6,8 +6,8 @@ use binlog_catalog::{
     ChangeKind, Chunk, Ddl, Event, Row, RowChange, SchemaChange, Table, TableBuilder, TableRef,
     Transaction, Value,
 };
-use binlog_database::{Destination, MySqlDestination};
 use binlog_sink::{Sink, SinkOptions};
+use binlog_sql_client::{Destination, MySqlDestination};
 use binlog_testkit::{DatabaseContents, ServerKind, SqlServer};
 use binlog_types::{ClusterId, CommitTs, JobId, SchemaVersion, StartTs, TableId};
 

@@ -3,8 +3,8 @@
 
 use binlog_catalog::meta::{job_type, parse_table};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableRef};
-use binlog_database::shown_literals::with_executable_literals;
 use binlog_sink::{Sink, TableMapper};
+use binlog_sql_client::shown_literals::with_executable_literals;
 use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{Mariadb, Mysql, SqlServer};
 use binlog_types::SchemaVersion;

@@ -1,8 +1,8 @@
 //! A DDL needs a name that is taken in the destination.
 
 use binlog_catalog::{ColumnType, Event, Remarks, SchemaChange, TableRef, doubt_about};
-use binlog_database::Session;
 use binlog_sink::{Doubts, Sink, TableMapper};
+use binlog_sql_client::Session;
 use binlog_testkit::Mariadb;
 use binlog_types::{CommitTs, DoubtCause};
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use binlog_catalog::{ColumnType, Event, RowChange, TableRef};
-use binlog_database::{Destination, MySqlDestination};
 use binlog_sink::{Checkpoint, Error, Sink, SinkOptions};
+use binlog_sql_client::{Destination, MySqlDestination};
 use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{FarServer, Mariadb, SqlClient, SqlServer};
 use binlog_types::{CommitTs, StartTs};

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 
 use binlog_catalog::codec::ScalarType;
 use binlog_catalog::{Column, tp};
-use binlog_database::DbKind;
-use binlog_database::literal::{decode_text, is_latin1};
+use binlog_sql_client::DbKind;
+use binlog_sql_client::literal::{decode_text, is_latin1};
 use serde_json::Value as Json;
 
 use crate::ranges::RawRow;

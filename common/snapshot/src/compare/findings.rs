@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_database::names::backtick;
+use binlog_sql_client::names::backtick;
 use serde::{Deserialize, Serialize};
 
 const MAX_NAMED_ROWS: usize = 10;

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use binlog_catalog::{Column, Table, tp};
-use binlog_database::{DbKind, literal};
 use binlog_sink::bulk::replicated_columns;
+use binlog_sql_client::{DbKind, literal};
 
 use super::canonical::{JsonTypes, comparable, stored_text};
 use crate::ranges::RawRow;

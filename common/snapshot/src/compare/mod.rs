@@ -16,7 +16,7 @@ mod range;
 mod replica_table;
 
 use binlog_catalog::Column;
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 
 pub use self::by_ranges::RangeComparison;
 pub use self::by_sums::SumComparison;

@@ -1,11 +1,11 @@
 //! The replica's own definition of a table. A user may have created or changed it.
 
 use binlog_catalog::{Column, Index, Table, TableRef, tp};
-use binlog_database::definitions::sqlite;
-use binlog_database::error_class::{MISSING_OBJECT, server_code};
-use binlog_database::names::{backtick, mysql_table, sqlite_table};
-use binlog_database::{Session, describe};
 use binlog_sink::bulk::replicated_columns;
+use binlog_sql_client::definitions::sqlite;
+use binlog_sql_client::error_class::{MISSING_OBJECT, server_code};
+use binlog_sql_client::names::{backtick, mysql_table, sqlite_table};
+use binlog_sql_client::{Session, describe};
 
 use super::canonical::has_members;
 use crate::error::Error;
@@ -158,7 +158,7 @@ fn have_same_members(wanted: &Column, found: &Column) -> bool {
 async fn describe_in_file(
     session: &mut Session,
     target: &TableRef,
-) -> Result<Option<Table>, binlog_database::Error> {
+) -> Result<Option<Table>, binlog_sql_client::Error> {
     let columns = session.read(sqlite::columns(&target.schema, &target.table.name)).await?;
     let indexes = session.read(sqlite::key_parts(&target.schema, &target.table.name)).await?;
     Ok(describe::table_definition(&target.table.name, columns, indexes))

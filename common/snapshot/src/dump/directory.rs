@@ -7,9 +7,9 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use binlog_bucket::{Bucket, Listing, Location, WriterLock};
 use binlog_cli::hostname;
-use binlog_disk::{FileLock, create_dir, rename, sync_dir};
+use binlog_fs::{FileLock, create_dir, rename, sync_dir};
+use binlog_object_store::{Bucket, Listing, Location, WriterLock};
 use binlog_types::{CommitTs, Ts, utc};
 use serde_json::json;
 

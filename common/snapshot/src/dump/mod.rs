@@ -16,10 +16,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use binlog_bucket::Location;
 use binlog_catalog::{TableFilter, TableRef};
 use binlog_cli::time_left;
-use binlog_database::MySqlDestination;
+use binlog_object_store::Location;
+use binlog_sql_client::MySqlDestination;
 use binlog_types::local_time;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

@@ -2,11 +2,11 @@
 
 use std::io::{self, Write as _};
 
-use binlog_bucket::{Location, NewFile};
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{Column, TableRef, tp};
-use binlog_database::literal;
+use binlog_object_store::{Location, NewFile};
 use binlog_sink::row_sql::{Layout, json_value};
+use binlog_sql_client::literal;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use tokio::runtime::{Handle, RuntimeFlavor};

@@ -4,7 +4,7 @@
 //! A single scan of the keys finds the missing bounds. The entries have no byte counts either, so
 //! these are taken as zero.
 
-use binlog_database::{OwnTable, Session};
+use binlog_sql_client::{OwnTable, Session};
 use binlog_types::CommitTs;
 
 use super::progress::{Entry, LaneId, PAGE_ENTRIES};
@@ -127,7 +127,7 @@ impl Cursor {
 
 #[cfg(test)]
 mod tests {
-    use binlog_database::Destination;
+    use binlog_sql_client::Destination;
     use binlog_testkit::fixtures::testdata_dir;
 
     use super::*;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::TableRef;
-use binlog_database::Session;
+use binlog_sql_client::Session;
 use binlog_types::CommitTs;
 
 use super::progress::ProgressTable;

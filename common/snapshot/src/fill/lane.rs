@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use binlog_catalog::{Row, TableRef};
-use binlog_database::Session;
 use binlog_sink::bulk::insert_rows;
+use binlog_sql_client::Session;
 use tokio::time::Instant;
 
 use super::progress::{Committed, Entry, Gap, LaneId};

@@ -22,7 +22,7 @@ mod tests;
 use std::sync::Arc;
 
 use binlog_catalog::{TableRef, doubt_about};
-use binlog_database::Session;
+use binlog_sql_client::Session;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 pub use self::progress::FilledTable;

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use binlog_database::{DbKind, OwnTable, Session};
+use binlog_sql_client::{DbKind, OwnTable, Session};
 use binlog_types::{CommitTs, TableId};
 use serde::{Deserialize, Serialize};
 
@@ -241,7 +241,7 @@ impl ProgressTable {
         session: &mut Session,
         lane: LaneId,
         entry: Entry,
-    ) -> Result<(), binlog_database::Error> {
+    ) -> Result<(), binlog_sql_client::Error> {
         let Entry { first_row, rows, bytes, range, is_last, warning } = entry;
         let details = Details { after: range.after, through: range.through, is_last, warning };
         let details = session.text_literal(&serde_json::json!(details).to_string());
@@ -308,7 +308,7 @@ impl ProgressTable {
 async fn is_still_filled(
     session: &mut Session,
     FilledTable { database, table, rows, .. }: &FilledTable,
-) -> Result<bool, binlog_database::Error> {
+) -> Result<bool, binlog_sql_client::Error> {
     match session.has_rows(database, table).await {
         Ok(has_rows) => Ok(has_rows == (*rows > 0)),
         Err(error) if session.has_table(database, table).await? => Err(error),
@@ -318,7 +318,7 @@ async fn is_still_filled(
 
 #[cfg(test)]
 mod tests {
-    use binlog_database::Destination;
+    use binlog_sql_client::Destination;
     use binlog_testkit::fixtures::testdata_dir;
 
     use super::*;

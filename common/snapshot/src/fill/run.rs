@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use binlog_database::{DbKind, Session};
+use binlog_sql_client::{DbKind, Session};
 use binlog_types::TableId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use binlog_database::{Destination, MySqlDestination};
+use binlog_sql_client::{Destination, MySqlDestination};
 use binlog_types::CommitTs;
 
 use crate::pace::Pace;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use binlog_catalog::{Column, TableRef};
-use binlog_database::Session;
 use binlog_sink::bulk::replicated_columns;
+use binlog_sql_client::Session;
 
 use super::lane::Lane;
 use super::progress::{FilledTable, LaneId};
@@ -152,6 +152,6 @@ pub(super) async fn count(session: &mut Session, quoted_name: &str) -> Result<u6
     // Counting may take longer than the read timeout.
     let rows = session.fetch_in_transaction(&sql).await.map_err(Error::copy)?;
     let count = rows.into_iter().flatten().flatten().find_map(|text| text.parse().ok());
-    let no_count = || binlog_database::Error::in_statement(&sql)(sqlx::Error::RowNotFound);
+    let no_count = || binlog_sql_client::Error::in_statement(&sql)(sqlx::Error::RowNotFound);
     count.ok_or_else(no_count).map_err(Error::copy)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use binlog_database::{Destination, MySqlDestination, Session};
+use binlog_sql_client::{Destination, MySqlDestination, Session};
 use binlog_testkit::{Mariadb, SqlServer, TidbSnapshots};
 use binlog_types::{CommitTs, TableId, Ts};
 

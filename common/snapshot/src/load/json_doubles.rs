@@ -26,9 +26,9 @@ mod tests {
     use std::sync::Arc;
 
     use binlog_catalog::TableFilter;
-    use binlog_database::{Destination, MySqlDestination};
     use binlog_formats::backup::DumpForm;
     use binlog_sink::Doubts;
+    use binlog_sql_client::{Destination, MySqlDestination};
     use binlog_testkit::fixtures::testdata_dir;
     use binlog_testkit::{ServerKind, SqlServer};
 

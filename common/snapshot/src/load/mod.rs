@@ -23,9 +23,9 @@ use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_cli::Progress;
-use binlog_database::Destination;
 use binlog_formats::backup::DumpForm;
 use binlog_sink::{Doubts, TableMapper};
+use binlog_sql_client::Destination;
 use binlog_types::ByteSize;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use binlog_database::DbKind;
 use binlog_formats::backup::{Batch, BatchReader, DumpForm};
+use binlog_sql_client::DbKind;
 use tokio::sync::mpsc::Sender;
 
 use super::json_doubles;

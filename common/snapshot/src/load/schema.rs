@@ -88,7 +88,7 @@ impl<'a> SchemaWriter<'a> {
         for object in backup.files.other_objects.iter().filter(|object| object.is_sequence) {
             let database = &renamed(self.new_name, &object.database);
             let name = format!("{}.{}", backtick(database), backtick(&object.name));
-            let failed = |source: binlog_database::Error| Error::LoadFailed {
+            let failed = |source: binlog_sql_client::Error| Error::LoadFailed {
                 object: object.name.clone(),
                 source: source.into(),
             };

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_database::{Destination, OwnTable, Session, definitions};
+use binlog_sql_client::{Destination, OwnTable, Session, definitions};
 
 use crate::error::Error;
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::{Destination, Session};
 use binlog_formats::backup::Batch;
 use binlog_sink::Error as SinkError;
+use binlog_sql_client::{Destination, Session};
 use parking_lot::Mutex;
 use tokio::sync::mpsc::Receiver;
 

@@ -4,8 +4,8 @@
 //! only between pages. In TiDB, a table with JSON columns is therefore read page by page.
 
 use binlog_catalog::TableRef;
-use binlog_database::definitions;
-use binlog_database::names::backtick;
+use binlog_sql_client::definitions;
+use binlog_sql_client::names::backtick;
 
 use super::bound::KeyRange;
 use super::scan::Scan;

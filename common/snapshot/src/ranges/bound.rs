@@ -1,7 +1,7 @@
 //! A key in a form that can be persisted and embedded in a statement.
 
 use binlog_catalog::{Column, Table, Value, tp};
-use binlog_database::{DbKind, literal};
+use binlog_sql_client::{DbKind, literal};
 use serde::{Deserialize, Serialize};
 
 const TEXT_TAG: &str = "t:";

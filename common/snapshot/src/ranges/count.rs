@@ -2,7 +2,7 @@
 //! long-running query, and all writes would queue behind it.
 
 use binlog_catalog::{TableRef, tp};
-use binlog_database::{DbKind, Session};
+use binlog_sql_client::{DbKind, Session};
 
 use super::bound::{Bound, KeyRange};
 use super::scan::Scan;

@@ -8,9 +8,9 @@ use std::ops::RangeInclusive;
 
 use binlog_catalog::internals::PrintedJson;
 use binlog_catalog::{Column, Table, tp};
-use binlog_database::DbKind;
-use binlog_database::names::backtick;
 use binlog_sink::row_sql::json_type_position;
+use binlog_sql_client::DbKind;
+use binlog_sql_client::names::backtick;
 
 use super::bound::Bound;
 use super::scan::Scan;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::{Column, ColumnType, Table, Value, tp};
-use binlog_database::names::backtick;
-use binlog_database::{DbKind, literal};
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::{DbKind, literal};
 use sqlx::Row as _;
 
 use super::bound::{Bound, KeyRange, KeyValue};

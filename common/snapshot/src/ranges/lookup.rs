@@ -1,7 +1,7 @@
 //! Looks up rows by key.
 
 use binlog_catalog::{Column, Row, TableRef, Value};
-use binlog_database::{DbKind, literal};
+use binlog_sql_client::{DbKind, literal};
 
 use super::bound::{Bound, KeyValue};
 use super::json_types::add_json_types;

@@ -1,8 +1,8 @@
 //! Chooses the partitions and the index for a paginated table scan.
 
 use binlog_catalog::{Index, Row, Table, TableRef};
-use binlog_database::names::backtick;
-use binlog_database::{DbKind, definitions};
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::{DbKind, definitions};
 
 use super::bound::Bound;
 use super::key::Key;

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use binlog_catalog::{Column, JsonBinary, TableRef, Value, tp};
-use binlog_database::names::{mysql_table, sqlite_table};
-use binlog_database::{DbKind, Destination, Session};
+use binlog_sql_client::names::{mysql_table, sqlite_table};
+use binlog_sql_client::{DbKind, Destination, Session};
 use futures::TryStreamExt as _;
 use futures::stream::BoxStream;
 use sqlx::mysql::MySqlRow;
@@ -167,7 +167,7 @@ impl<'a> Rows<'a> {
     pub(crate) fn in_session(session: &'a mut Session, sql: String) -> Result<Self, Error> {
         let lost = || {
             let cause = sqlx::Error::Io(std::io::ErrorKind::NotConnected.into());
-            Error::live(binlog_database::Error::in_statement(&sql)(cause))
+            Error::live(binlog_sql_client::Error::in_statement(&sql)(cause))
         };
         if session.is_sqlite() {
             let connection = session.sqlite_connection().ok_or_else(lost)?;
@@ -184,7 +184,8 @@ impl<'a> Rows<'a> {
         match self {
             Rows::Server(rows) => Ok(rows.next().await?.map(|row| RawRow::Server(row, Vec::new()))),
             Rows::File(rows, sql) => {
-                let row = rows.try_next().await.map_err(binlog_database::Error::in_statement(sql));
+                let row =
+                    rows.try_next().await.map_err(binlog_sql_client::Error::in_statement(sql));
                 Ok(row.map_err(Error::live)?.map(RawRow::File))
             }
         }

@@ -1,8 +1,8 @@
 //! Walks and lookups in MySQL, MariaDB and SQLite. The live test `upkeep_along_any_key` has TiDB.
 
 use binlog_catalog::{TableRef, Value};
-use binlog_database::{DbKind, Destination, MySqlDestination, Session};
 use binlog_sink::bulk::insert_rows;
+use binlog_sql_client::{DbKind, Destination, MySqlDestination, Session};
 use binlog_testkit::{Mariadb, SqlServer};
 
 use super::{Bound, KeyRange, Lookup, RawRow, Side, Walk, count_in_steps};

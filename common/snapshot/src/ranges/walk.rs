@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use binlog_catalog::{Column, ColumnType, Row, TableRef, tp};
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 
 use super::bound::{Bound, KeyRange};
 use super::json_types::add_json_types;

@@ -1,10 +1,10 @@
 //! Reads the names, sizes and definitions of the databases and tables in a snapshot.
 
 use binlog_catalog::TableRef;
-use binlog_database::definitions::{self, Query, TableType};
-use binlog_database::describe;
-use binlog_database::names::backtick;
-use binlog_database::shown_literals::with_members_of_tidb;
+use binlog_sql_client::definitions::{self, Query, TableType};
+use binlog_sql_client::describe;
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::shown_literals::with_members_of_tidb;
 
 use super::{SnapshotReader, TableSize, with_statement};
 use crate::error::Error;

@@ -3,8 +3,8 @@
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{TokenKind, tokens};
-use binlog_database::definitions::{self, ColumnInfo, IndexPartInfo, sqlite};
-use binlog_database::{Error, Session};
+use binlog_sql_client::definitions::{self, ColumnInfo, IndexPartInfo, sqlite};
+use binlog_sql_client::{Error, Session};
 
 /// The table as the destination has it, with the user's own columns and indexes.
 #[derive(Debug)]

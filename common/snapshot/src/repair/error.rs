@@ -22,7 +22,7 @@ pub enum RepairError {
     Read(#[from] Error),
     /// A statement has failed downstream.
     #[error(transparent)]
-    Destination(#[from] binlog_database::Error),
+    Destination(#[from] binlog_sql_client::Error),
 }
 
 impl From<binlog_sink::Error> for RepairError {
@@ -30,7 +30,7 @@ impl From<binlog_sink::Error> for RepairError {
         match error {
             binlog_sink::Error::Database(error) => error.into(),
             binlog_sink::Error::Statement { statement, source, .. } => {
-                binlog_database::Error::Statement { statement, source }.into()
+                binlog_sql_client::Error::Statement { statement, source }.into()
             }
             other => RepairError::Refused(other.to_string()),
         }

@@ -1,8 +1,8 @@
 //! Finds the downstream rows whose unique values conflict with the rows to be written.
 
 use binlog_catalog::{Row, Value};
-use binlog_database::literal;
-use binlog_database::names::backtick;
+use binlog_sql_client::literal;
+use binlog_sql_client::names::backtick;
 
 use super::definition::UniqueIndex;
 use super::replica::Replica;

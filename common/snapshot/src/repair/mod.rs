@@ -13,10 +13,10 @@ mod replica;
 mod saved_rows;
 
 use binlog_catalog::Value;
-use binlog_database::Destination;
-use binlog_database::connection::Retries;
-use binlog_database::writer::Writer;
 use binlog_sink::bulk::insert_rows;
+use binlog_sql_client::Destination;
+use binlog_sql_client::connection::Retries;
+use binlog_sql_client::writer::Writer;
 use binlog_types::{CommitTs, server_message_without_values};
 
 pub use self::error::RepairError;
@@ -151,7 +151,7 @@ impl Repair {
     }
 
     /// Commits. After an error, the sink must stay paused until [`Repair::wait_for_end`] succeeds.
-    pub async fn commit(&mut self) -> Result<(), binlog_database::Error> {
+    pub async fn commit(&mut self) -> Result<(), binlog_sql_client::Error> {
         self.replica.session.execute("COMMIT").await.map(drop)
     }
 
@@ -159,7 +159,7 @@ impl Repair {
     pub async fn wait_for_end(
         &mut self,
         writer: Option<&Writer>,
-    ) -> Result<(), binlog_database::Error> {
+    ) -> Result<(), binlog_sql_client::Error> {
         let mut retries = Retries::default();
         loop {
             match self.replica.session.wait_for_fenced(writer).await {

@@ -5,8 +5,8 @@
 use std::slice;
 
 use binlog_catalog::Row;
-use binlog_database::names::backtick;
 use binlog_sink::bulk::write_row;
+use binlog_sql_client::names::backtick;
 use binlog_types::CommitTs;
 
 use super::error::RepairError;

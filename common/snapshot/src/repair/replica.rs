@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use binlog_catalog::{Column, TableRef, Value};
-use binlog_database::{DbKind, Destination, Session};
 use binlog_sink::bulk::replicated_columns;
+use binlog_sql_client::{DbKind, Destination, Session};
 use twox_hash::XxHash3_64;
 
 use super::definition::Definition;

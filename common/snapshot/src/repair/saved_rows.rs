@@ -3,8 +3,8 @@
 //! The values are copied within the downstream, so they need not fit the upstream types.
 
 use binlog_catalog::TableRef;
-use binlog_database::names::backtick;
-use binlog_database::{Error, OwnTable, Session};
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::{Error, OwnTable, Session};
 use binlog_types::CommitTs;
 
 use super::definition::ReplicaColumn;

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Column, Index, Table, TableRef};
-use binlog_database::names::{backtick, sqlite_table_name};
-use binlog_database::shown_table::{Kind, Part, ShownTable};
-use binlog_database::{DbKind, definitions};
+use binlog_sql_client::names::{backtick, sqlite_table_name};
+use binlog_sql_client::shown_table::{Kind, Part, ShownTable};
+use binlog_sql_client::{DbKind, definitions};
 use serde::{Deserialize, Serialize};
 
 use super::checks::{Check, free_names};

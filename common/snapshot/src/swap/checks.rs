@@ -4,8 +4,8 @@
 //! have temporary names until the old table has released the original ones.
 
 use binlog_catalog::sql::backtick;
-use binlog_database::shown_table::{Kind, Part};
-use binlog_database::{DbKind, definitions};
+use binlog_sql_client::shown_table::{Kind, Part};
+use binlog_sql_client::{DbKind, definitions};
 use serde::{Deserialize, Serialize};
 
 use super::error::SwapError;

@@ -8,7 +8,7 @@ pub(super) const ADVICE: &str = "Change or remove that in the destination";
 pub enum SwapError {
     /// The downstream has failed, or has rejected a statement.
     #[error(transparent)]
-    Database(#[from] binlog_database::Error),
+    Database(#[from] binlog_sql_client::Error),
     /// An object attached to the table cannot be preserved.
     #[error("{0}")]
     CannotKeep(String),
@@ -37,7 +37,7 @@ impl SwapError {
     /// Returns the server's error code.
     pub(super) fn code(&self) -> Option<u32> {
         let SwapError::Database(error) = self else { return None };
-        binlog_database::error_class::server_code(error.cause())
+        binlog_sql_client::error_class::server_code(error.cause())
     }
 
     /// Turns a lasting error into the refusal to lose `what`.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, backtick, tokens};
 use binlog_catalog::{Index, Table, flag};
-use binlog_database::shown_table::{Kind, Part, ShownTable};
-use binlog_database::{DbKind, Error, Grants, definitions};
+use binlog_sql_client::shown_table::{Kind, Part, ShownTable};
+use binlog_sql_client::{DbKind, Error, Grants, definitions};
 use serde::{Deserialize, Serialize};
 
 use super::error::SwapError;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::SqlName as _;
-use binlog_database::names::mysql_table;
+use binlog_sql_client::names::mysql_table;
 use serde::{Deserialize, Serialize};
 
 /// A table of the destination. It displays with MySQL's quotes.

@@ -4,8 +4,8 @@
 //! downstream first, so all of them are idempotent and can be retried after a crash, or after being
 //! blocked by a reader.
 
-use binlog_database::DbKind;
-use binlog_database::names::backtick;
+use binlog_sql_client::DbKind;
+use binlog_sql_client::names::backtick;
 use serde::{Deserialize, Serialize};
 
 use super::checks::{Check, free_names};

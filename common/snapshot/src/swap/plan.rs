@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::TableRef;
-use binlog_database::names::{double_quote, sqlite_table_name};
-use binlog_database::{DbKind, definitions, literal};
+use binlog_sql_client::names::{double_quote, sqlite_table_name};
+use binlog_sql_client::{DbKind, definitions, literal};
 use binlog_types::TableId;
 
 use super::blueprint::Blueprint;

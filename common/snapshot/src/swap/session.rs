@@ -4,10 +4,10 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use binlog_catalog::Table;
-use binlog_database::definitions::{self, Query};
-use binlog_database::error_class::server_code;
-use binlog_database::shown_table::ShownTable;
-use binlog_database::{DbKind, Destination, Error, Session};
+use binlog_sql_client::definitions::{self, Query};
+use binlog_sql_client::error_class::server_code;
+use binlog_sql_client::shown_table::ShownTable;
+use binlog_sql_client::{DbKind, Destination, Error, Session};
 use tokio::time::sleep;
 
 use super::error::SwapError;

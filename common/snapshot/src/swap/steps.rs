@@ -1,7 +1,7 @@
 //! The persisted steps of a swap, and their execution.
 
-use binlog_database::error_class::{ErrorClass, classify};
-use binlog_database::{DbKind, Error};
+use binlog_sql_client::error_class::{ErrorClass, classify};
+use binlog_sql_client::{DbKind, Error};
 use serde::{Deserialize, Serialize};
 
 use super::error::{ADVICE, SwapError};

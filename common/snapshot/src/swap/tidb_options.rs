@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::sql::tokens;
-use binlog_database::shown_table::ShownTable;
+use binlog_sql_client::shown_table::ShownTable;
 
 const PARTITIONS: &str = "PARTITION";
 /// The source's columns and its later DDLs rely on these.

@@ -1,7 +1,7 @@
 //! Reads the triggers of a table in MySQL or MariaDB, and recreates them.
 
 use binlog_catalog::sql::{backtick, tokens};
-use binlog_database::{Error, definitions, literal};
+use binlog_sql_client::{Error, definitions, literal};
 
 use super::error::SwapError;
 use super::names::TableName;

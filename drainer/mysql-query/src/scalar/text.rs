@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use binlog_changes::equal_values::Collation as Weights;
+use binlog_net_changes::equal_values::Collation as Weights;
 
 use crate::budget::Budget;
 use crate::error::{SqlError, SqlResult};

@@ -1,7 +1,7 @@
 //! How MySQL 8.0 reports a column's default and automatically assigned values.
 
 use binlog_catalog::{Column, TimeDefault, Value, flag, tp};
-use binlog_database::literal;
+use binlog_sql_client::literal;
 use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};
 

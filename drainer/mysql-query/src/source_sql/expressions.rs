@@ -1,7 +1,7 @@
 //! Generates the SQL for expressions.
 
 use binlog_catalog::sql::backtick;
-use binlog_database::literal::push_hex_digits;
+use binlog_sql_client::literal::push_hex_digits;
 
 use super::queries::{Writer, clause};
 use crate::error::{SqlError, SqlResult};

@@ -13,8 +13,8 @@ mod user;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use binlog_database::literal;
 use binlog_formats::mysql_binlog::event::SERVER_VERSION;
+use binlog_sql_client::literal;
 use jiff::tz::TimeZone;
 
 use self::kind::{charset_named, collation_named, wrong_value};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use binlog_cli::tls::Connection;
 use binlog_formats::mysql_binlog::{Position, file_name};
-use binlog_monitor::{ClientRefusal, ClientReport, ClientState};
-use binlog_query::SqlError;
+use binlog_mysql_query::SqlError;
+use binlog_status_page::{ClientRefusal, ClientReport, ClientState};
 use binlog_types::{ClockHandle, CommitTs};
 use parking_lot::Mutex;
 use tokio::sync::watch;

@@ -9,16 +9,16 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_database::shorten_sql;
 use binlog_formats::mysql_binlog::Position;
-use binlog_monitor::{ClientRefusal, MysqlPortReport};
-use binlog_query::SqlError;
+use binlog_mysql_query::SqlError;
+use binlog_sql_client::shorten_sql;
+use binlog_status_page::{ClientRefusal, MysqlPortReport};
 use binlog_types::ClockHandle;
 use parking_lot::Mutex;
 
 use self::client::ReplicaId;
 pub(crate) use self::client::{Activity, Client, Registration};
-use binlog_monitor::without_values;
+use binlog_status_page::without_values;
 
 use self::tally::Tally;
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use binlog_catalog::meta::JobStep;
 use binlog_formats::mysql_binlog::Point;
-use binlog_query::{SqlError, SqlResult};
-use binlog_source::GcHold;
+use binlog_mysql_query::{SqlError, SqlResult};
 use binlog_types::CommitTs;
+use binlog_upstream::GcHold;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use binlog_formats::mysql_binlog::{FileReader, Point, file_numbers, find_last};
 use binlog_sink::mysql_binlog::Tail;
-use binlog_source::Failure;
 use binlog_types::CommitTs;
+use binlog_upstream::Failure;
 use tokio::time::{Instant, timeout_at};
 
 use super::moment::Moment;

@@ -11,8 +11,8 @@ use std::sync::{Arc, Weak};
 
 use binlog_formats::mysql_binlog::Point;
 use binlog_sink::mysql_binlog::Tail;
-use binlog_source::{Failure, Lease, Leases};
 use binlog_types::CommitTs;
+use binlog_upstream::{Failure, Lease, Leases};
 use tokio::sync::{Mutex, watch};
 
 use super::expiring::Expiring;

@@ -1,8 +1,8 @@
 //! The warning and the error of the last statement, for SHOW WARNINGS.
 
-use binlog_query::SqlError;
-use binlog_query::result::{Relation, tp};
-use binlog_query::tree::Limit;
+use binlog_mysql_query::SqlError;
+use binlog_mysql_query::result::{Relation, tp};
+use binlog_mysql_query::tree::Limit;
 
 use crate::binary_logs::{number_column, text_column};
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::meta::JobStep;
-use binlog_query::schema::RequiredMetadata;
+use binlog_mysql_query::schema::RequiredMetadata;
 use tokio::time::{Instant, sleep};
 
 use crate::moments::moment::Moment;

@@ -2,11 +2,11 @@
 
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::definitions::{self, TableStatistics};
-use binlog_database::error_class::server_code;
-use binlog_database::names::mysql_table;
-use binlog_query::schema::{Estimate, Estimates};
+use binlog_mysql_query::schema::{Estimate, Estimates};
 use binlog_snapshot::{Error, SnapshotReader};
+use binlog_sql_client::definitions::{self, TableStatistics};
+use binlog_sql_client::error_class::server_code;
+use binlog_sql_client::names::mysql_table;
 
 /// TiDB updates its statistics only every minute or so, and until then a new table seems empty.
 /// So a table that seems to have fewer rows than this is counted, up to this number.

@@ -1,4 +1,4 @@
-//! Runs the synchronous work of `binlog_query` on other threads, a few statements at a time.
+//! Runs the synchronous work of `binlog_mysql_query` on other threads, a few statements at a time.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use binlog_catalog::internals::SqlName as _;
-use binlog_query::context::Context;
-use binlog_query::result::Relation;
-use binlog_query::schema::{Estimates, Lookup, RequiredMetadata};
-use binlog_query::tree::TableName;
-use binlog_query::variables::Variables;
-use binlog_query::{SqlError, SqlResult};
+use binlog_mysql_query::context::Context;
+use binlog_mysql_query::result::Relation;
+use binlog_mysql_query::schema::{Estimates, Lookup, RequiredMetadata};
+use binlog_mysql_query::tree::TableName;
+use binlog_mysql_query::variables::Variables;
+use binlog_mysql_query::{SqlError, SqlResult};
 use jiff::Timestamp;
 use tokio::sync::Semaphore;
 

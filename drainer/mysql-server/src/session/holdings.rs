@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_formats::mysql_binlog::Point;
-use binlog_query::variables::Variables;
-use binlog_query::{SqlError, SqlResult};
+use binlog_mysql_query::variables::Variables;
+use binlog_mysql_query::{SqlError, SqlResult};
 use tokio::time::{Instant, timeout};
 
 use super::ddl_wait::{Concern, DdlWait};

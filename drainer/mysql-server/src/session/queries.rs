@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_query::result::{Column, Relation, Type, Value, flag, tp};
-use binlog_query::schema::RequiredMetadata;
-use binlog_query::tree::{Body, Limit, Node, Query, Select, TableExpr};
-use binlog_query::{SqlError, local, typing};
+use binlog_mysql_query::result::{Column, Relation, Type, Value, flag, tp};
+use binlog_mysql_query::schema::RequiredMetadata;
+use binlog_mysql_query::tree::{Body, Limit, Node, Query, Select, TableExpr};
+use binlog_mysql_query::{SqlError, local, typing};
 use tokio::time::{timeout, timeout_at};
 
 use super::ddl_wait::Concern;

@@ -3,16 +3,16 @@
 use std::borrow::Cow;
 
 use binlog_catalog::Table;
-use binlog_database::describe::type_code;
-use binlog_database::literal::is_latin1;
-use binlog_query::charset::Charset;
-use binlog_query::context::Context;
-use binlog_query::result::{Column, NOT_FIXED_DECIMALS, Type, collation, flag, tp};
-use binlog_query::source_sql::{self, SourceTable};
-use binlog_query::tree::{Query, TableName};
-use binlog_query::typing::{self, Output};
-use binlog_query::{SqlError, SqlResult};
+use binlog_mysql_query::charset::Charset;
+use binlog_mysql_query::context::Context;
+use binlog_mysql_query::result::{Column, NOT_FIXED_DECIMALS, Type, collation, flag, tp};
+use binlog_mysql_query::source_sql::{self, SourceTable};
+use binlog_mysql_query::tree::{Query, TableName};
+use binlog_mysql_query::typing::{self, Output};
+use binlog_mysql_query::{SqlError, SqlResult};
 use binlog_snapshot::{SnapshotReader, text};
+use binlog_sql_client::describe::type_code;
+use binlog_sql_client::literal::is_latin1;
 use sqlx::Row as _;
 
 use super::evaluation::Evaluation;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use binlog_query::result::{Relation, Value};
-use binlog_query::schema::RequiredMetadata;
-use binlog_query::tree::{Node, Show, ShowFilter, ShowKind};
-use binlog_query::{SqlError, SqlResult, local};
+use binlog_mysql_query::result::{Relation, Value};
+use binlog_mysql_query::schema::RequiredMetadata;
+use binlog_mysql_query::tree::{Node, Show, ShowFilter, ShowKind};
+use binlog_mysql_query::{SqlError, SqlResult, local};
 
 use super::evaluation::Evaluation;
 use super::state::{GTID_EXECUTED, GTID_PURGED, Session, uses_variable};

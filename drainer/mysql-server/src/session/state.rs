@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use binlog_query::SqlError;
-use binlog_query::charset::Collation;
-use binlog_query::schema::{Estimates, RequiredMetadata, is_system_database};
-use binlog_query::tree::{Expr, Node, TableName, Variable};
-use binlog_query::variables::Variables;
-use binlog_source::Failure;
+use binlog_mysql_query::SqlError;
+use binlog_mysql_query::charset::Collation;
+use binlog_mysql_query::schema::{Estimates, RequiredMetadata, is_system_database};
+use binlog_mysql_query::tree::{Expr, Node, TableName, Variable};
+use binlog_mysql_query::variables::Variables;
+use binlog_upstream::Failure;
 use jiff::Timestamp;
 
 use super::conditions::Conditions;

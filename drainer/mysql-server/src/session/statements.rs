@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_query::result::{Column, Relation};
-use binlog_query::schema::{RequiredMetadata, is_system_database};
-use binlog_query::tree::{Expr, Node, Set, Show, ShowKind, Statement};
-use binlog_query::{SqlError, SqlResult, local};
+use binlog_mysql_query::result::{Column, Relation};
+use binlog_mysql_query::schema::{RequiredMetadata, is_system_database};
+use binlog_mysql_query::tree::{Expr, Node, Set, Show, ShowKind, Statement};
+use binlog_mysql_query::{SqlError, SqlResult, local};
 use futures::FutureExt as _;
 use tokio::time::timeout;
 

@@ -2,8 +2,8 @@
 
 use binlog_catalog::sql::backtick;
 use binlog_formats::mysql_binlog::{Point, file_name};
-use binlog_query::result::{Column, Relation, Type, collation, flag, tp};
-use binlog_query::{SqlError, SqlResult};
+use binlog_mysql_query::result::{Column, Relation, Type, collation, flag, tp};
+use binlog_mysql_query::{SqlError, SqlResult};
 
 use crate::binary_logs::{number_column, text_column};
 use crate::clients::{Activity, Client};

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use binlog_query::{SqlError, SqlResult};
+use binlog_mysql_query::{SqlError, SqlResult};
 
 use crate::moments::moment::Moment;
 

@@ -31,7 +31,7 @@ use self::totals::RangeTotals;
 use self::verdict::Interruption;
 pub(super) use self::verdict::{Outcome, Verdict};
 use binlog_catalog::internals::QualifiedName;
-use binlog_source::Failure;
+use binlog_upstream::Failure;
 
 use super::access::Access;
 use super::row_repair::RowRepair;

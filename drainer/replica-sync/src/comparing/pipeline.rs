@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_snapshot::{ComparedRange, HalfReadRange, RangeComparison};
-use binlog_source::Failure;
+use binlog_upstream::Failure;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;

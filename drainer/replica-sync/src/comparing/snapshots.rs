@@ -10,10 +10,10 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::{DbKind, Destination};
 use binlog_snapshot::{Side, Sides};
-use binlog_source::{Failure, GcHold};
+use binlog_sql_client::{DbKind, Destination};
 use binlog_types::CommitTs;
+use binlog_upstream::{Failure, GcHold};
 use futures::future::try_join_all;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};

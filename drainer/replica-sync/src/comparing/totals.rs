@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use binlog_catalog::Value;
 use binlog_snapshot::{CompareProgress, ComparedRange, RangeComparison};
-use binlog_source::Failure;
 use binlog_types::CommitTs;
+use binlog_upstream::Failure;
 use tokio::time::Instant;
 
 use super::compared_table::ComparedTable;

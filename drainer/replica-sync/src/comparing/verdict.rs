@@ -1,8 +1,8 @@
 //! The outcome of a consistency check.
 
-use binlog_database::error_class::{MISSING_OBJECT, server_code};
-use binlog_source::Failure;
+use binlog_sql_client::error_class::{MISSING_OBJECT, server_code};
 use binlog_types::CommitTs;
+use binlog_upstream::Failure;
 
 /// InnoDB's error for a table that was rebuilt after the snapshot.
 const TABLE_DEFINITION_CHANGED: u32 = 1412;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use binlog_database::Session;
 use binlog_snapshot::SumComparison;
-use binlog_source::Failure;
+use binlog_sql_client::Session;
+use binlog_upstream::Failure;
 use tokio::time::sleep;
 
 use super::compared_table::ComparedTable;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_monitor::FirstCopyProgress;
 use binlog_snapshot::{Fill, Pace, TablePair};
-use binlog_source::{Failure, Schema};
+use binlog_status_page::FirstCopyProgress;
 use binlog_types::Doubt;
+use binlog_upstream::{Failure, Schema};
 use tokio::time::Instant;
 
 use super::{hold, survey};

@@ -7,8 +7,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use binlog_source::Failure;
 use binlog_types::{CommitTs, Ts};
+use binlog_upstream::Failure;
 
 use crate::access::Access;
 use crate::context::Context;

@@ -4,9 +4,9 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use binlog_database::names::mysql_table;
-use binlog_source::{Failure, Schema};
+use binlog_sql_client::names::mysql_table;
 use binlog_types::CommitTs;
+use binlog_upstream::{Failure, Schema};
 use tokio::time::Instant;
 
 use super::{hold, leftovers, survey};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::Session;
 use binlog_snapshot::Fill;
-use binlog_source::Failure;
+use binlog_sql_client::Session;
+use binlog_upstream::Failure;
 
 use crate::access::Access;
 use crate::journal::Journal;

@@ -15,10 +15,10 @@ mod survey;
 use std::time::Duration;
 
 use binlog_catalog::ddl::creation_order;
-use binlog_database::{Destination, Session};
 use binlog_snapshot::Fill;
-use binlog_source::{Failure, Schema, expect_no_ddl};
+use binlog_sql_client::{Destination, Session};
 use binlog_types::{Backoff, CommitTs};
+use binlog_upstream::{Failure, Schema, expect_no_ddl};
 use tokio::time::sleep;
 
 use self::survey::CopyPlan;

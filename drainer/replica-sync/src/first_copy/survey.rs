@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{TableKind, TableRef};
-use binlog_database::Session;
 use binlog_sink::existing_table_doubt;
 use binlog_snapshot::{Fill, TablePair};
-use binlog_source::{Failure, Schema, stores_rows};
+use binlog_sql_client::Session;
+use binlog_upstream::{Failure, Schema, stores_rows};
 
 use crate::access::Access;
 use crate::journal::first::{Claim, Content, FirstCopy};

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::{Destination, Session};
 use binlog_snapshot::{Fill, Swap, SwapError, SwapReport, SwapSession};
-use binlog_source::Failure;
+use binlog_sql_client::{Destination, Session};
 use binlog_types::{Backoff, Doubt, DoubtCause};
+use binlog_upstream::Failure;
 use tokio::time::sleep;
 
 use super::entry::{Stage, TableCopy};

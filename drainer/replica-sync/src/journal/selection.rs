@@ -2,7 +2,7 @@
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{FilterLists, TableFilter};
-use binlog_selection::Routes;
+use binlog_filter::Routes;
 use serde::{Deserialize, Serialize};
 
 use crate::settings::Settings;

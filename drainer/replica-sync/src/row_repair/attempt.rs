@@ -5,8 +5,8 @@ use std::time::Duration;
 use binlog_catalog::Value;
 use binlog_catalog::internals::QualifiedName;
 use binlog_snapshot::{Repair, RepairedRows, SavedRows, Side, TablePair};
-use binlog_source::Failure;
 use binlog_types::CommitTs;
+use binlog_upstream::Failure;
 use tokio::time::{Instant, timeout};
 
 use super::batch_failure::BatchFailure;
@@ -149,7 +149,7 @@ impl Attempt<'_> {
     async fn pin(&self, source: &mut Side, at: CommitTs) -> Result<(), Failure> {
         let Side::Server(reader) = source else { unreachable!("the source is a TiDB") };
         position::pin(self.access, reader, &self.table.source, self.defined_at, at).await?;
-        binlog_source::expect_no_ddl(reader, &[&self.table.source]).await
+        binlog_upstream::expect_no_ddl(reader, &[&self.table.source]).await
     }
 }
 

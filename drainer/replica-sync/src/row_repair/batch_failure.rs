@@ -1,8 +1,8 @@
 //! Why an attempt to repair a batch has failed.
 
-use binlog_database::error_class::server_code;
 use binlog_snapshot::RepairError;
-use binlog_source::Failure;
+use binlog_sql_client::error_class::server_code;
+use binlog_upstream::Failure;
 
 /// Error codes: the account lacks a privilege for a database, a table, a column or a statement.
 const ACCESS_DENIED: [u32; 4] = [1044, 1142, 1143, 8121];

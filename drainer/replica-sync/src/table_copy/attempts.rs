@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use binlog_source::Failure;
 use binlog_types::{Backoff, CommitTs};
+use binlog_upstream::Failure;
 
 /// With the backoff, this many attempts without progress last long enough for a server to restart.
 const MAX_FAILURES: u32 = 30;

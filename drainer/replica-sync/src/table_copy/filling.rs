@@ -7,8 +7,8 @@ use binlog_catalog::meta::is_being_imported;
 use binlog_snapshot::{
     Blueprint, Fill, SnapshotReader, SourceDefinitions, SwapPlanner, SwapSession,
 };
-use binlog_source::{Failure, expect_no_ddl};
 use binlog_types::{ByteSize, CommitTs, DoubtCause, Ts};
+use binlog_upstream::{Failure, expect_no_ddl};
 
 use super::attempts::{Attempts, CopyStep};
 use super::job::Job;

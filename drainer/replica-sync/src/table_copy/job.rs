@@ -2,7 +2,7 @@
 
 use binlog_catalog::TableRef;
 use binlog_snapshot::TablePair;
-use binlog_source::Failure;
+use binlog_upstream::Failure;
 use tokio::time::sleep;
 
 use crate::access::{Access, POLL_INTERVAL};

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::{DbKind, Destination};
 use binlog_snapshot::{SwapError, SwapOutcome, SwapSession};
-use binlog_source::Failure;
+use binlog_sql_client::{DbKind, Destination};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
+use binlog_upstream::Failure;
 use tokio::time::sleep;
 
 use crate::context::Context;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use binlog_database::DbKind;
 use binlog_snapshot::{Keep, SwapError, SwapPlanner, SwapSession};
-use binlog_source::Failure;
+use binlog_sql_client::DbKind;
 use binlog_types::Backoff;
+use binlog_upstream::Failure;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::attempts::{Attempts, CopyStep};

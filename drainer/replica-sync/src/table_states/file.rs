@@ -10,8 +10,8 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_source::Failure;
 use binlog_types::CommitTs;
+use binlog_upstream::Failure;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
@@ -125,7 +125,7 @@ impl StateFile {
     pub(super) fn replace(&mut self, all: &Record) -> Result<(), Failure> {
         self.room = 0;
         let line = self.line_of(all)?;
-        binlog_disk::replace_file(&self.path, &line).map_err(file_error("write", &self.path))?;
+        binlog_fs::replace_file(&self.path, &line).map_err(file_error("write", &self.path))?;
         self.room = line.len().max(MIN_ROOM);
         Ok(())
     }

@@ -16,8 +16,8 @@ use std::path::Path;
 
 use binlog_catalog::Ddl;
 use binlog_catalog::internals::QualifiedName;
-use binlog_monitor::TableReport;
-use binlog_source::Failure;
+use binlog_status_page::TableReport;
+use binlog_upstream::Failure;
 use parking_lot::{Mutex, MutexGuard};
 
 use self::file::StateFile;

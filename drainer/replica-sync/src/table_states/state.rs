@@ -1,8 +1,8 @@
 //! The requests and results of one table.
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_monitor::{TableReport, without_values};
 use binlog_snapshot::CompareProgress;
+use binlog_status_page::{TableReport, without_values};
 use binlog_types::CommitTs;
 use serde::{Deserialize, Serialize};
 

@@ -10,7 +10,7 @@ fn config(change: impl FnOnce(&mut Config)) -> Result<Settings, Error> {
 
 fn mysql_of(settings: &Settings) -> MySqlDestination {
     let Output::Database(database) = &settings.destination else { panic!("mysql is the default") };
-    let binlog_database::Destination::MySql(mysql) = &**database else {
+    let binlog_sql_client::Destination::MySql(mysql) = &**database else {
         panic!("mysql is the default")
     };
     mysql.clone()

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use binlog_accidents::{Accident, Detector, Undone};
+use binlog_anomaly::{Accident, Detector, Undone};
 use binlog_catalog::{Event, Row, Table, TableFilter};
 use binlog_range::{CheckedRange, RowKey, Selection};
 use binlog_task::reading::read_events::read_events;

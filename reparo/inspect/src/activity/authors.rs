@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use binlog_catalog::internals::SqlName as _;
-use binlog_database::{Destination, MySqlDestination, Session, literal};
+use binlog_sql_client::{Destination, MySqlDestination, Session, literal};
 use binlog_task::Context;
 use binlog_types::{RecordId, StartTs};
 

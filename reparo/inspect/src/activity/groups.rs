@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::num::Wrapping;
 
-use binlog_accidents::{MIN_ROWS, Undone};
+use binlog_anomaly::{MIN_ROWS, Undone};
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{ChangeKind, Row, RowChange, Transaction};
 use binlog_task::advice::common_flags::table_argument;

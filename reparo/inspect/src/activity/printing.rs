@@ -6,8 +6,8 @@ use std::fs;
 use std::io::Write as _;
 use std::path::Path;
 
-use binlog_accidents::Undone;
-use binlog_accidents::incidents::Incident;
+use binlog_anomaly::Undone;
+use binlog_anomaly::incidents::Incident;
 use binlog_render::csv_field;
 use binlog_task::Error;
 use binlog_task::reading::counts::RowCounts;

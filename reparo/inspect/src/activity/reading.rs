@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use binlog_accidents::incidents::Finder;
+use binlog_anomaly::incidents::Finder;
 use binlog_catalog::Event;
 use binlog_range::{CheckedRange, Counting};
 use binlog_task::reading::read_events::read_and_count;

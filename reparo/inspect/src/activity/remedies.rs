@@ -1,6 +1,6 @@
 //! Determines which mistakes are still unresolved, and suggests a single undo command for each.
 
-use binlog_accidents::{Accident, AccidentKind, Undone};
+use binlog_anomaly::{Accident, AccidentKind, Undone};
 use binlog_task::Context;
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::advice::suggestions;

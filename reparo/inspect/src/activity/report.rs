@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use binlog_accidents::Accident;
-use binlog_accidents::incidents::Incident;
+use binlog_anomaly::Accident;
+use binlog_anomaly::incidents::Incident;
 use binlog_catalog::TableFilter;
 use binlog_range::ReadBytes;
 use binlog_task::advice::common_flags::CommonFlags;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_accidents::{Accident, AccidentKind, Undone};
+use binlog_anomaly::{Accident, AccidentKind, Undone};
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, Transaction, Value,
     flag,

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use binlog_accidents::{Accident, AccidentKind};
+use binlog_anomaly::{Accident, AccidentKind};
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::advice::shell::{Subcommand, Target, shell_command};
 use binlog_task::advice::suggestions::{of_selection, of_transaction, restore, undo_ddl};
@@ -74,7 +74,7 @@ pub(super) fn undo_target(common: &CommonFlags, name: impl Display) -> Target {
 
 #[cfg(test)]
 mod tests {
-    use binlog_accidents::Undone;
+    use binlog_anomaly::Undone;
     use binlog_task::advice::inherited_flags::InheritedFlag;
     use binlog_types::StartTs;
 

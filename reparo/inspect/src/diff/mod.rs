@@ -9,7 +9,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use binlog_catalog::{ChangeKind, Chunk, Event, RowChange, Transaction};
-use binlog_changes::{Image, MemoryLimits, NetChange, NetChangeBuilder, TableVersions};
+use binlog_net_changes::{Image, MemoryLimits, NetChange, NetChangeBuilder, TableVersions};
 use binlog_range::{CheckedRange, RangeSettings};
 use binlog_task::advice::loss::Loss;
 use binlog_task::output::masks::Masks;

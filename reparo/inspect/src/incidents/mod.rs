@@ -4,7 +4,7 @@ mod text;
 
 use std::collections::{BTreeMap, HashMap};
 
-use binlog_accidents::incidents::{Finder, Incident, Verb};
+use binlog_anomaly::incidents::{Finder, Incident, Verb};
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Event, SchemaChange};
 use binlog_range::{CheckedRange, Counting, ReadBytes};

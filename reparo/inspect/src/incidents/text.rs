@@ -1,7 +1,7 @@
 //! Describes an incident in a few lines.
 
-use binlog_accidents::Undone;
-use binlog_accidents::incidents::{Effect, HarmfulDdl, Incident, Run, StaleSwap, Verb};
+use binlog_anomaly::Undone;
+use binlog_anomaly::incidents::{Effect, HarmfulDdl, Incident, Run, StaleSwap, Verb};
 use binlog_catalog::RowChange;
 use binlog_cli::text::counted;
 use binlog_task::output::masks::Masks;

@@ -28,7 +28,7 @@ pub(super) async fn find(
             continue;
         }
         let mut reader = feed.open_doubt_reader(range, filter.clone())?;
-        let track = |mut batch: binlog_pull::EventBatch| {
+        let track = |mut batch: binlog_pump_client::EventBatch| {
             let doubts = &mut batch.remarks.doubts;
             doubts.retain(|doubt| matches!(doubt.cause, DoubtCause::Import | DoubtCause::Gap));
             restores.iter().for_each(|doubts| track_doubts(doubts, &batch));

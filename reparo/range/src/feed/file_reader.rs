@@ -5,7 +5,7 @@ use binlog_catalog::{Ddl, Event, TableFilter};
 use binlog_formats::files::{
     Archive, Decoder, Error as ArchiveError, Part, Records, complete_row, has_definition,
 };
-use binlog_pull::filter_event;
+use binlog_pump_client::filter_event;
 use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause, Gap, Range, SourceGap};
 
 use crate::error::Error;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use binlog_cluster::{EmbeddedCluster, NodeKind, NodeState, NodeStatus, PdClient, Registry};
 use binlog_proto::store::{HelloResponse, StatsResponse};
-use binlog_pull::{ConnectOptions, Member, PumpClient};
+use binlog_pump_client::{ConnectOptions, Member, PumpClient};
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, StoreUuid, Ts};
 use futures::future::join_all;
 
@@ -126,17 +126,17 @@ pub(super) async fn read_registry(
     Ok(Registered { nodes, offline, imports: Imports::read(registry).await? })
 }
 
-pub(super) fn unreachable_error(host: &str, error: &binlog_pull::Error) -> Error {
+pub(super) fn unreachable_error(host: &str, error: &binlog_pump_client::Error) -> Error {
     Error::PumpUnreachable { host: host.to_owned(), message: text_without_pump(error) }
 }
 
 /// The text of an error without the pump's name and address, because the caller adds them.
-fn text_without_pump(error: &binlog_pull::Error) -> String {
+fn text_without_pump(error: &binlog_pump_client::Error) -> String {
     match error {
-        binlog_pull::Error::Rpc { status, .. } => {
+        binlog_pump_client::Error::Rpc { status, .. } => {
             format!("{} ({:?})", status.message(), status.code())
         }
-        binlog_pull::Error::BadAddress { why, .. } => format!("bad address: {why}"),
+        binlog_pump_client::Error::BadAddress { why, .. } => format!("bad address: {why}"),
         error => error.to_string(),
     }
 }
@@ -185,7 +185,7 @@ async fn ask_and_report_wait(host: &str, connect: &ConnectOptions) -> Result<Ans
 
 /// Asks one pump for its state. The error is a message without the pump's address.
 async fn ask_pump(host: &str, connect: &ConnectOptions) -> Result<Answer, String> {
-    let error_text = |error: binlog_pull::Error| text_without_pump(&error);
+    let error_text = |error: binlog_pump_client::Error| text_without_pump(&error);
     let name = NodeId::new(host).map_err(|e| e.to_string())?;
     let client =
         PumpClient::connect_with(&name, host, ClusterId(0), connect).await.map_err(error_text)?;
@@ -241,7 +241,7 @@ async fn fetch_begins_after(
     client: &PumpClient,
     hello: &HelloResponse,
     gaps: &[Gap],
-) -> Result<CommitTs, binlog_pull::Error> {
+) -> Result<CommitTs, binlog_pump_client::Error> {
     if let Some(after) = hello.captured_after {
         return Ok(CommitTs::new(after));
     }

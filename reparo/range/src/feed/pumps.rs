@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use binlog_catalog::{FilterLists, SchemaHistory, Start, TableFilter, UnknownDdlPolicy};
 use binlog_index::Selection;
-use binlog_pull::{
+use binlog_pump_client::{
     ConnectOptions, EventStream, KnownGaps, Member, MergedStream, SchemaFetcher, SchemaSource,
     SchemaStart, StreamOptions,
 };

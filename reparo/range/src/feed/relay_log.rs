@@ -7,7 +7,7 @@ use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter};
 use binlog_formats::messages::Decoded;
 use binlog_formats::relay::{OpenLog, Reader};
-use binlog_pull::filter_event;
+use binlog_pump_client::filter_event;
 use binlog_types::{CommitTs, Gap, Range, SourceGap, TableId, local_time};
 use jiff::tz::TimeZone;
 use prost::Message as _;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_archive::{Archive, History, HistoryScan};
-use binlog_bucket::BucketUrl;
 use binlog_cluster::NodeStatus;
-use binlog_disk::ReadLock;
+use binlog_fs::ReadLock;
 use binlog_index::{IndexDirectory, ScanBatch, Selection};
+use binlog_object_store::BucketUrl;
 use binlog_proto::store::{ScanResponse, SchemaObject};
-use binlog_pull::{Error as PullError, Feed};
+use binlog_pump_client::{Error as PullError, Feed};
 use binlog_storage::Store;
 use binlog_types::{CommitTs, Gap, GapReason, KnownPumps, Range, SchemaVersion};
 use prost::Message as _;
@@ -317,7 +317,7 @@ fn next_batch(scan: &mut HistoryScan, out: &Sender) -> Result<ScanBatch, binlog_
 
 /// Lists the archives under a URL, for ranges above `after`. `None`: the path is local.
 pub(super) fn find_archives(path: &Path, after: CommitTs) -> Result<Option<Vec<Archive>>, Error> {
-    let Some(text) = path.to_str().filter(|text| binlog_bucket::is_url(text)) else {
+    let Some(text) = path.to_str().filter(|text| binlog_object_store::is_url(text)) else {
         return Ok(None);
     };
     let url: BucketUrl = text.parse().map_err(binlog_archive::Error::Bucket)?;

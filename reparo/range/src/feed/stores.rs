@@ -8,7 +8,7 @@ use binlog_archive::Archive;
 use binlog_cluster::NodeStatus;
 use binlog_index::Selection;
 use binlog_proto::store::{ObjectKind, SchemaObject};
-use binlog_pull::{
+use binlog_pump_client::{
     Error as PullError, FeedMember, HistoryPart, SchemaSource, SchemaStart, keep_oldest_snapshot,
     unite_schemas,
 };
@@ -75,7 +75,7 @@ impl Stores {
         if self.archives.is_empty() {
             return Ok(self);
         }
-        let downloads = binlog_disk::private_temp_dir(temp_dir, "binlog-").map_err(|error| {
+        let downloads = binlog_fs::private_temp_dir(temp_dir, "binlog-").map_err(|error| {
             Error::InvalidSettings(format!(
                 "cannot keep downloads in {}: {error}. Set -temp-dir",
                 temp_dir.display()

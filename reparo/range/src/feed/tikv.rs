@@ -75,7 +75,7 @@ pub(super) async fn capture_range(settings: &RangeSettings, keys: Keys) -> Resul
     };
     let range = Range { after: after.max(oldest).max(CommitTs::new(1)).min(through), through };
     let directory =
-        binlog_disk::private_temp_dir(&settings.spool_dir, "binlog-").map_err(|source| {
+        binlog_fs::private_temp_dir(&settings.spool_dir, "binlog-").map_err(|source| {
             capture_error(binlog_capture::Error::TemporaryFile {
                 directory: settings.spool_dir.clone(),
                 source,

@@ -1,9 +1,9 @@
 //! Archives of pumps that are gone.
 
 use binlog_archive::{Archiver, History, Upload};
-use binlog_bucket::Bucket;
 use binlog_catalog::TableFilter;
 use binlog_index::IndexDirectory;
+use binlog_object_store::Bucket;
 use binlog_range::{CheckedRange, Counting, Error, Source};
 use binlog_storage::{Options, Store};
 use binlog_testkit::S3Server;

@@ -45,5 +45,5 @@ pub enum Error {
     )]
     TemporaryFile { directory: PathBuf, source: io::Error },
     #[error(transparent)]
-    Bucket(#[from] binlog_bucket::Error),
+    Bucket(#[from] binlog_object_store::Error),
 }

@@ -4,8 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Read as _, Write};
 use std::path::Path;
 
-use binlog_bucket::{BucketUrl, Location, WriterLock};
-use binlog_disk::{FileLock, sync_dir};
+use binlog_fs::{FileLock, sync_dir};
+use binlog_object_store::{BucketUrl, Location, WriterLock};
 
 use crate::parquet::error::Error;
 
@@ -27,7 +27,7 @@ impl Place {
     /// Opens a URL, or a directory. Creates the directory if it is missing.
     pub(crate) fn open(text: &str) -> Result<Self, Error> {
         let path = Path::new(text);
-        if binlog_bucket::is_url(text) {
+        if binlog_object_store::is_url(text) {
             let url: BucketUrl = text.parse()?;
             if url.has_key_file() {
                 return Err(Error::KeyFile { place: url.to_string() });

@@ -4,7 +4,7 @@
 use std::io;
 use std::path::Path;
 
-use binlog_disk::{Span, Spool};
+use binlog_fs::{Span, Spool};
 use bytes::Bytes;
 
 use super::error::Error;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use binlog_catalog::{RowChange, Transaction};
-use binlog_disk::Spool;
+use binlog_fs::Spool;
 use binlog_types::{Range, Ts, utc};
 
 use crate::parquet::cell::{self, DAY_SECONDS};

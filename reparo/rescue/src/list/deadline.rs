@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use binlog_accidents::damage::damaged_tables;
-use binlog_accidents::incidents::{HarmfulDdl, Incident};
+use binlog_anomaly::damage::damaged_tables;
+use binlog_anomaly::incidents::{HarmfulDdl, Incident};
 use binlog_catalog::TableFilter;
 use binlog_range::saved::SavedCopies;
 use binlog_types::{Ts, local_time};

@@ -4,12 +4,12 @@
 use std::collections::HashSet;
 
 use anyhow::Result;
-use binlog_accidents::incidents::Run;
+use binlog_anomaly::incidents::Run;
 use binlog_catalog::{Event, RowChange};
-use binlog_groups::{GroupId, Limits, ListedGroup, Timeline};
 use binlog_range::CheckedRange;
 use binlog_task::Context;
 use binlog_task::reading::read_events::read_batches;
+use binlog_txn_correlation::{GroupId, Limits, ListedGroup, Timeline};
 use binlog_types::{CommitTs, Range, RecordId, SourceGap};
 
 use crate::samples::Samples;

@@ -4,13 +4,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
 use anyhow::Result;
-use binlog_accidents::MIN_ROWS;
-use binlog_accidents::incidents::{Effect, Finder, Incident, Verb};
+use binlog_anomaly::MIN_ROWS;
+use binlog_anomaly::incidents::{Effect, Finder, Incident, Verb};
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::definitions::small_tables;
-use binlog_database::names::mysql_table;
 use binlog_inspect::incidents::{Search, search, warning_of_swap};
 use binlog_range::CheckedRange;
+use binlog_sql_client::definitions::small_tables;
+use binlog_sql_client::names::mysql_table;
 use binlog_task::Context;
 use binlog_types::local_time;
 

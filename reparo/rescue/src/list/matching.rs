@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use binlog_accidents::incidents::{ChosenRuns, Incident, MAX_PAUSE_MILLIS, Run};
+use binlog_anomaly::incidents::{ChosenRuns, Incident, MAX_PAUSE_MILLIS, Run};
 use binlog_catalog::Event;
-use binlog_database::Session;
 use binlog_range::CheckedRange;
+use binlog_sql_client::Session;
 use binlog_task::Context;
 use binlog_task::reading::read_events::read_events;
 use binlog_task::selection::change_filter::ChangeFilter;

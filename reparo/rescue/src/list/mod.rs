@@ -18,10 +18,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{Result, bail, ensure};
-use binlog_accidents::Undone;
-use binlog_accidents::incidents::{Finder, Incident, MAX_PAUSE_MILLIS, RESCUE_PREFIX, RescueState};
+use binlog_anomaly::Undone;
+use binlog_anomaly::incidents::{Finder, Incident, MAX_PAUSE_MILLIS, RESCUE_PREFIX, RescueState};
 use binlog_catalog::internals::DDL_UNDO_FINISHED;
-use binlog_groups::GroupId;
 use binlog_inspect::{Authorship, who_ran, without_secrets};
 use binlog_range::Source;
 use binlog_range::saved::SavedCopies;
@@ -29,6 +28,7 @@ use binlog_task::Context;
 use binlog_task::bookkeeping::own_tables::UNDO;
 use binlog_task::output::masks::Masks;
 use binlog_task::source_cluster::is_source;
+use binlog_txn_correlation::GroupId;
 use binlog_types::{CommitTs, Range, RecordId, SourceGap, local_time};
 use serde_json::{Value, json};
 

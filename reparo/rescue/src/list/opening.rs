@@ -3,7 +3,7 @@
 //! selected databases are read from it.
 
 use anyhow::Result;
-use binlog_accidents::incidents::{ChosenRuns, Incident};
+use binlog_anomaly::incidents::{ChosenRuns, Incident};
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Event, TableFilter};
 use binlog_inspect::incidents::SEARCH_MILLIS;

@@ -4,9 +4,9 @@
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
-use binlog_accidents::incidents::Incident;
+use binlog_anomaly::incidents::Incident;
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::Session;
+use binlog_sql_client::Session;
 use binlog_task::bookkeeping::own_tables::ACTIONS;
 use binlog_types::{ActionEntry, CommitTs};
 

@@ -12,10 +12,10 @@ mod undos;
 use std::collections::{BTreeSet, HashMap};
 
 use anyhow::{Context as _, Result};
-use binlog_accidents::incidents::{Incident, RESCUE_PREFIX, RescueState};
+use binlog_anomaly::incidents::{Incident, RESCUE_PREFIX, RescueState};
 use binlog_catalog::internals::DDL_UNDO_PREFIX;
-use binlog_database::{Session, literal};
-use binlog_targets::Plan;
+use binlog_row_history::Plan;
+use binlog_sql_client::{Session, literal};
 use binlog_task::bookkeeping::own_tables::mark_statement;
 use binlog_types::{CommitTs, Range, RecordId, StartTs};
 

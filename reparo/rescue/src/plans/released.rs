@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use binlog_accidents::incidents::{Incident, RELEASED_RUN, RESCUE_PREFIX};
+use binlog_anomaly::incidents::{Incident, RELEASED_RUN, RESCUE_PREFIX};
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::Session;
-use binlog_database::definitions::all_foreign_keys;
-use binlog_targets::{Part, Plan, Reference, Run};
+use binlog_row_history::{Part, Plan, Reference, Run};
+use binlog_sql_client::Session;
+use binlog_sql_client::definitions::all_foreign_keys;
 use binlog_types::{CommitTs, Range, RecordId, StartTs, Ts};
 
 use super::tables::RESCUE_ROWS;

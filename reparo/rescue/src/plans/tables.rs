@@ -1,11 +1,11 @@
 //! The state tables of rescues. The suffix of a table name is its format version.
 
 use binlog_catalog::internals::REPARO_SCHEMA;
-use binlog_database::OwnTable;
+use binlog_sql_client::OwnTable;
 
 const OPTIONS: &str = "CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 
-/// Each [`binlog_targets::Plan`], as JSON.
+/// Each [`binlog_row_history::Plan`], as JSON.
 pub(super) const PLANS: OwnTable = OwnTable::new(
     REPARO_SCHEMA,
     "rescue_plans_1",

@@ -6,9 +6,9 @@
 //! also *fences* the earlier one, so that none of its transactions can commit afterward.
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_accidents::incidents::RUN_PREFIX;
-use binlog_database::{MAX_IDLE_SECONDS, Session, literal};
+use binlog_anomaly::incidents::RUN_PREFIX;
 use binlog_sink::BEGIN_SQL;
+use binlog_sql_client::{MAX_IDLE_SECONDS, Session, literal};
 use binlog_task::bookkeeping::own_tables::{LOCK_TIMEOUT_SECONDS, UNDO};
 
 use super::tables::{PLANS, TRANSACTIONS, TURN};

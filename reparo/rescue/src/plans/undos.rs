@@ -1,9 +1,9 @@
 //! Reads the table of undos. It has a row for each run of a rescue, and for each `undo -of-undo`.
 
 use anyhow::{Context as _, Result};
-use binlog_accidents::incidents::OF_UNDO;
-use binlog_database::Session;
-use binlog_targets::{Plan, Run};
+use binlog_anomaly::incidents::OF_UNDO;
+use binlog_row_history::{Plan, Run};
+use binlog_sql_client::Session;
 use binlog_task::bookkeeping::own_tables::UNDO;
 use binlog_types::CommitTs;
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use binlog_accidents::incidents::{Incident, Run};
-use binlog_groups::{Group, Label, Reason, Survey};
+use binlog_anomaly::incidents::{Incident, Run};
+use binlog_txn_correlation::{Group, Label, Reason, Survey};
 use binlog_types::RecordId;
 
 /// `near` is sorted, and not empty.

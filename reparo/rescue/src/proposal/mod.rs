@@ -1,7 +1,7 @@
 //! Determines which groups belong to the selected incidents, from the evidence and the user's
 //! answers.
 //!
-//! `window` reads the binlogs for `binlog_groups`, and `members` applies the resulting labels.
+//! `window` reads the binlogs for `binlog_txn_correlation`, and `members` applies the resulting labels.
 
 mod members;
 mod window;
@@ -9,12 +9,12 @@ mod window;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, bail, ensure};
-use binlog_accidents::MIN_ROWS;
-use binlog_accidents::incidents::{Incident, Verb};
-use binlog_groups::{Group, GroupId, Label, Named, REACH_MILLIS, Reason, Survey, Topic};
+use binlog_anomaly::MIN_ROWS;
+use binlog_anomaly::incidents::{Incident, Verb};
 use binlog_inspect::incidents::summary_of;
 use binlog_range::CheckedRange;
 use binlog_task::Context;
+use binlog_txn_correlation::{Group, GroupId, Label, Named, REACH_MILLIS, Reason, Survey, Topic};
 use binlog_types::{CommitTs, Range, RecordId, local_time};
 
 use self::members::{joined_incident, with_mistakes};
@@ -435,8 +435,8 @@ fn range_text(range: Range) -> String {
 
 #[cfg(test)]
 mod tests {
-    use binlog_accidents::incidents::Run;
-    use binlog_groups::Basis;
+    use binlog_anomaly::incidents::Run;
+    use binlog_txn_correlation::Basis;
 
     use super::*;
 

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use binlog_accidents::incidents::Incident;
+use binlog_anomaly::incidents::Incident;
 use binlog_catalog::{Event, RowChange};
-use binlog_database::definitions::all_foreign_keys;
-use binlog_groups::{DeclaredKey, Group, Limits, Named, REACH_MILLIS, Survey, Timeline, survey};
 use binlog_range::{CheckedRange, RangeSettings};
-use binlog_targets::Reference;
+use binlog_row_history::Reference;
+use binlog_sql_client::definitions::all_foreign_keys;
 use binlog_task::Context;
 use binlog_task::reading::read_events::read_events;
+use binlog_txn_correlation::{
+    DeclaredKey, Group, Limits, Named, REACH_MILLIS, Survey, Timeline, survey,
+};
 use binlog_types::{CommitTs, Range, RecordId, SourceGap, Ts};
 
 use crate::cluster::{Cluster, all_tables};
@@ -135,7 +137,7 @@ async fn read(
             }
             Event::Ddl(ddl) => {
                 timeline.add_ddl(ddl);
-                if databases.contains(&ddl.schema) && binlog_accidents::incidents::loses_data(ddl) {
+                if databases.contains(&ddl.schema) && binlog_anomaly::incidents::loses_data(ddl) {
                     ddls.push((ddl.commit_ts, ddl.query.clone()));
                 }
             }

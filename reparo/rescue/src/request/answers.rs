@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use binlog_accidents::incidents::{Incident, Verb};
+use binlog_anomaly::incidents::{Incident, Verb};
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_targets::{Answer, Plan, Resolution, whole_rows_of};
+use binlog_row_history::{Answer, Plan, Resolution, whole_rows_of};
 use binlog_undo_ddl::parts;
 
 use crate::settings::RescueSettings;

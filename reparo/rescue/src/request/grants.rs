@@ -1,11 +1,11 @@
 //! The privileges that a rescue needs.
 
 use anyhow::{Result, ensure};
-use binlog_accidents::incidents::HarmfulDdl;
+use binlog_anomaly::incidents::HarmfulDdl;
 use binlog_catalog::TableKind;
 use binlog_catalog::internals::REPARO_SCHEMA;
-use binlog_database::Grants;
-use binlog_targets::Plan;
+use binlog_row_history::Plan;
+use binlog_sql_client::Grants;
 
 use crate::cluster::Cluster;
 use crate::ttl::has_job_history;

@@ -6,12 +6,12 @@ mod grants;
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use binlog_accidents::incidents::{HarmfulDdl, Incident};
+use binlog_anomaly::incidents::{HarmfulDdl, Incident};
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::definitions;
-use binlog_groups::{Basis, Label};
-use binlog_targets::{DdlMistake, Part, Plan, Reference};
+use binlog_row_history::{DdlMistake, Part, Plan, Reference};
+use binlog_sql_client::definitions;
 use binlog_task::Context;
+use binlog_txn_correlation::{Basis, Label};
 use binlog_types::{CommitTs, Range, RecordId};
 
 pub(crate) use self::answers::{may_give_new_ids, notes_on_earlier_answers};

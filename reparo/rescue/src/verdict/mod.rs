@@ -15,8 +15,8 @@ pub(crate) mod unwritten_rows;
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_cli::text::counted;
-use binlog_groups::Basis;
-use binlog_targets::Remarks;
+use binlog_row_history::Remarks;
+use binlog_txn_correlation::Basis;
 use binlog_undo::UndoReport;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -216,7 +216,7 @@ mod tests {
         let differences = vec!["a gap".to_owned(), "1 rows\n  such as v = 1".to_owned()];
         let verdict = Verdict { differences, left_keys: 7, ..Verdict::default() };
         let frozen = include_str!("../../../../testdata/formats/rescue-plans-1-dismissed.json");
-        let plan: binlog_targets::Plan = serde_json::from_str(frozen).unwrap();
+        let plan: binlog_row_history::Plan = serde_json::from_str(frozen).unwrap();
         assert_eq!(verdict.digest(), plan.dismissed);
         assert_eq!(plan.kept_groups.len(), 2);
         assert_eq!(json!(plan), frozen.parse::<Value>().unwrap());

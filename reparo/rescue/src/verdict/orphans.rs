@@ -1,11 +1,11 @@
 //! Queries the database for orphaned child rows. A rescue writes with foreign key checks disabled,
 //! and the application may delete a parent concurrently.
 
-use binlog_accidents::incidents::{Effect, Incident, Verb};
+use binlog_anomaly::incidents::{Effect, Incident, Verb};
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_database::Session;
-use binlog_database::definitions::ForeignKey;
-use binlog_database::names::mysql_table;
+use binlog_sql_client::Session;
+use binlog_sql_client::definitions::ForeignKey;
+use binlog_sql_client::names::mysql_table;
 use binlog_undo_ddl::orphan_sql;
 
 /// The child rows of one foreign key that are, or may be, orphaned.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_cli::shell_word;
-use binlog_database::names::backtick;
+use binlog_sql_client::names::backtick;
 
 use super::tally::ColumnQuestions;
 use crate::settings::RescueSettings;

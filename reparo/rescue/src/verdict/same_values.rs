@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_targets::Target;
+use binlog_row_history::Target;
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::key_text;
 

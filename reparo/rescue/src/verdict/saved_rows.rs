@@ -3,9 +3,9 @@
 use anyhow::Result;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Row, Table};
-use binlog_database::names::backtick;
-use binlog_database::{Session, literal};
-use binlog_targets::{Target, Targets};
+use binlog_row_history::{Target, Targets};
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::{Session, literal};
 use binlog_task::reading::producer::Producer;
 use binlog_types::CommitTs;
 use sha2::{Digest as _, Sha256};

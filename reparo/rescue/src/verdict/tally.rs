@@ -6,7 +6,7 @@ use anyhow::Result;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{ChangeKind, RowChange, TableRef};
 use binlog_cli::text::{counted, truncated};
-use binlog_targets::{Conflict, Fate, PlanSet, Removal, Target, Targets};
+use binlog_row_history::{Conflict, Fate, PlanSet, Removal, Target, Targets};
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::values_text;
 use sha2::{Digest as _, Sha256};

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use binlog_cli::text::{counted, height, wrapped};
-use binlog_groups::Basis;
+use binlog_txn_correlation::Basis;
 
 use super::{Subject, Verdict};
 

@@ -5,12 +5,12 @@
 use anyhow::Result;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Row, TableRef};
-use binlog_changes::codec::put_optional_row;
 use binlog_cli::text::counted;
-use binlog_database::MySqlDestination;
-use binlog_database::error_class::{MISSING_OBJECT, server_code};
+use binlog_net_changes::codec::put_optional_row;
+use binlog_row_history::{Fate, Target, Targets};
 use binlog_snapshot::SnapshotReader;
-use binlog_targets::{Fate, Target, Targets};
+use binlog_sql_client::MySqlDestination;
+use binlog_sql_client::error_class::{MISSING_OBJECT, server_code};
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::key_text;
 use binlog_task::reading::producer::Producer;

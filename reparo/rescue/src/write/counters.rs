@@ -2,10 +2,10 @@
 //! on a hot counter.
 
 use anyhow::Result;
-use binlog_database::Session;
-use binlog_database::error_class::{ErrorClass, classify};
-use binlog_database::names::{backtick, mysql_table};
-use binlog_targets::{Fate, Target, Targets};
+use binlog_row_history::{Fate, Target, Targets};
+use binlog_sql_client::Session;
+use binlog_sql_client::error_class::{ErrorClass, classify};
+use binlog_sql_client::names::{backtick, mysql_table};
 use binlog_task::bookkeeping::own_tables::mark_statement;
 use binlog_task::reading::producer::Producer;
 use binlog_types::CommitTs;

@@ -8,7 +8,7 @@ use anyhow::Result;
 use binlog_catalog::internals::QualifiedName;
 use binlog_cli::shell_word;
 use binlog_inspect::incidents::statement_of;
-use binlog_targets::{DdlMistake, History, Plan, Remarks};
+use binlog_row_history::{DdlMistake, History, Plan, Remarks};
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_task::{Context, Error};

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use binlog_accidents::incidents::Incident;
-use binlog_groups::Reason;
-use binlog_targets::{Target, Targets};
+use binlog_anomaly::incidents::Incident;
+use binlog_row_history::{Target, Targets};
+use binlog_txn_correlation::Reason;
 
 use super::rows::Writer;
 use crate::list::Listing;

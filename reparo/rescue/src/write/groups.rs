@@ -1,12 +1,12 @@
 //! Adds the unresolved issues of a request's groups to the verdict.
 
-use binlog_accidents::incidents::Effect;
+use binlog_anomaly::incidents::Effect;
 use binlog_cli::shell_word;
 use binlog_cli::text::counted;
-use binlog_groups::{Group, Label, Reason};
 use binlog_inspect::incidents::summary_of;
 use binlog_task::Context;
 use binlog_task::advice::common_flags::CommonFlags;
+use binlog_txn_correlation::{Group, Label, Reason};
 
 use crate::cluster::Cluster;
 use crate::group_text;

@@ -18,12 +18,12 @@ mod sqlite;
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result};
-use binlog_accidents::incidents::HarmfulDdl;
+use binlog_anomaly::incidents::HarmfulDdl;
 use binlog_catalog::internals::QualifiedName;
 use binlog_cli::shell_word;
-use binlog_database::Destination;
-use binlog_database::definitions::ForeignKey;
-use binlog_targets::Target;
+use binlog_row_history::Target;
+use binlog_sql_client::Destination;
+use binlog_sql_client::definitions::ForeignKey;
 use binlog_task::Context;
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::bookkeeping::action_log::ActionLog;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::Session;
-use binlog_database::definitions::storage_ids;
+use binlog_sql_client::Session;
+use binlog_sql_client::definitions::storage_ids;
 use binlog_types::CommitTs;
 use tokio::time::{Instant, sleep};
 

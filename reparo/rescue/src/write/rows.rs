@@ -5,11 +5,11 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use binlog_accidents::incidents::RescueState;
-use binlog_database::Destination;
-use binlog_database::definitions::storage_ids;
+use binlog_anomaly::incidents::RescueState;
 use binlog_range::Source;
-use binlog_targets::{Fate, Plan, Run, Target, Targets};
+use binlog_row_history::{Fate, Plan, Run, Target, Targets};
+use binlog_sql_client::Destination;
+use binlog_sql_client::definitions::storage_ids;
 use binlog_task::Context;
 use binlog_undo::{GivenChange, GivenChanges, GuardedRun, RunSettings, UndoReport};
 

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use binlog_database::Session;
-use binlog_targets::{Conflict, Fate, Obstacle, OldRow, Target, Targets};
+use binlog_row_history::{Conflict, Fate, Obstacle, OldRow, Target, Targets};
+use binlog_sql_client::Session;
 use binlog_task::reading::producer::Producer;
 use binlog_types::CommitTs;
 

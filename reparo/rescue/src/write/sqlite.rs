@@ -2,10 +2,10 @@
 
 use anyhow::{Result, ensure};
 use binlog_catalog::{Row, TableRef};
-use binlog_database::names::double_quote;
-use binlog_database::{DbKind, Session};
+use binlog_row_history::{Fate, Target, Targets};
 use binlog_sink::bulk::{replicated_columns, write_row};
-use binlog_targets::{Fate, Target, Targets};
+use binlog_sql_client::names::double_quote;
+use binlog_sql_client::{DbKind, Session};
 use binlog_task::reading::producer::Producer;
 use binlog_types::CommitTs;
 

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Row, TableRef};
-use binlog_changes::NetChangeBuilder;
-use binlog_changes::codec::row_size;
-use binlog_database::Session;
+use binlog_net_changes::NetChangeBuilder;
+use binlog_net_changes::codec::row_size;
 use binlog_sink::{Error as SinkError, Fingerprints, row_counts};
+use binlog_sql_client::Session;
 use binlog_task::Error;
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::key_text;

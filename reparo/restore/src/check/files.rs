@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{ChangeKind, Column, Event, Row, RowChange, Table, TableFilter, TableRef};
-use binlog_database::Session;
+use binlog_sql_client::Session;
 use binlog_task::Error;
 use binlog_types::{CommitTs, TableId};
 

@@ -8,9 +8,9 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use binlog_catalog::{Database, Ddl, Event, SchemaChange, TableKind, TableRef};
-use binlog_database::Destination;
 use binlog_range::Renames;
 use binlog_sink::{Sink, SinkOptions};
+use binlog_sql_client::Destination;
 use binlog_task::Error;
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 

@@ -33,7 +33,7 @@ impl DrillMetrics {
         } else {
             fs::read_to_string(path).ok().and_then(|text| read_last_success(&text))
         };
-        binlog_disk::replace_shared_file(path, self.text(last_success).as_bytes())
+        binlog_fs::replace_shared_file(path, self.text(last_success).as_bytes())
     }
 
     fn text(&self, last_success: Option<f64>) -> String {

@@ -20,9 +20,9 @@ use std::fmt;
 use std::time::Duration;
 
 use binlog_catalog::Event;
-use binlog_database::{Destination, Session};
 use binlog_formats::backup::{Backup, BackupFiles, BackupKind};
 use binlog_range::{CheckedRange, Error as RangeError, RangeSettings};
+use binlog_sql_client::{Destination, Session};
 use binlog_task::backup_to_load::BackupToLoad;
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::reading::read_events::read_events;

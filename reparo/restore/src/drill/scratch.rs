@@ -4,9 +4,9 @@
 //! next drill drops exactly the saved databases.
 
 use binlog_catalog::internals::SqlName as _;
-use binlog_database::names::backtick;
-use binlog_database::{Destination, MAX_IDLE_SECONDS, Session, definitions};
 use binlog_snapshot::{LOAD_TABLES, SCHEMA};
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::{Destination, MAX_IDLE_SECONDS, Session, definitions};
 use binlog_task::Error;
 
 use crate::own_tables::{DRILL, DRILL_LOCK};
@@ -88,7 +88,7 @@ impl Scratch {
 
 #[cfg(test)]
 mod tests {
-    use binlog_database::MySqlDestination;
+    use binlog_sql_client::MySqlDestination;
     use binlog_testkit::Mariadb;
 
     use super::*;

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use binlog_disk::FileLock;
+use binlog_fs::FileLock;
 use tempfile::TempDir;
 
 const DIRECTORY_PREFIX: &str = "reparo-drill-";
@@ -32,7 +32,7 @@ impl ScratchFile {
                 fs::remove_dir_all(entry.path())?;
             }
         }
-        let directory = binlog_disk::private_temp_dir(temp_dir, DIRECTORY_PREFIX)?;
+        let directory = binlog_fs::private_temp_dir(temp_dir, DIRECTORY_PREFIX)?;
         let lock =
             FileLock::exclusive(File::open(directory.path())?)?.ok_or(io::ErrorKind::WouldBlock)?;
         Ok(ScratchFile { directory, _lock: lock })

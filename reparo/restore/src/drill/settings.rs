@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use binlog_changes::MemoryLimits;
-use binlog_database::Destination;
+use binlog_net_changes::MemoryLimits;
 use binlog_range::RangeSettings;
+use binlog_sql_client::Destination;
 use binlog_task::backup_to_load::BackupToLoad;
 use binlog_types::Ts;
 

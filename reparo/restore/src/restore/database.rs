@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use binlog_catalog::{Event, Transaction};
 use binlog_formats::files::has_definition;
-use binlog_pull::EventBatch;
+use binlog_pump_client::EventBatch;
 use binlog_range::{CheckedRange, RangeFeed};
 use binlog_sink::{Checkpoint, Doubts, TableMapper, with_ttl_off};
 use binlog_task::Error;
@@ -251,7 +251,7 @@ impl DatabaseWriter {
         }
         let text = format!(
             "a table has a TTL, whose deletes the files lack unless the pumps ran with -capture: {}",
-            binlog_database::shorten_sql(&ddl.query)
+            binlog_sql_client::shorten_sql(&ddl.query)
         );
         tracing::warn!("{text}");
         self.queue.sink.doubts().add_omission(text);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_pull::EventBatch;
+use binlog_pump_client::EventBatch;
 use binlog_range::CheckedRange;
 use binlog_sink::Doubts;
 use binlog_task::output::text::TextWriter;

@@ -7,10 +7,10 @@
 
 use binlog_catalog::internals::SCRATCH_PREFIX;
 use binlog_catalog::sql::backtick;
-use binlog_database::definitions::{self, ForeignKeyActions};
-use binlog_database::{Destination, Session};
 use binlog_range::RangeSettings;
 use binlog_sink::Error;
+use binlog_sql_client::definitions::{self, ForeignKeyActions};
+use binlog_sql_client::{Destination, Session};
 use binlog_task::source_cluster::is_source;
 use binlog_types::ClusterId;
 

@@ -1,7 +1,7 @@
 //! Scans the whole range before a restore writes anything, and checks the downstream against it.
 
-use binlog_changes::LastImages;
-use binlog_pull::EventBatch;
+use binlog_net_changes::LastImages;
+use binlog_pump_client::EventBatch;
 use binlog_range::CheckedRange;
 use binlog_task::reading::read_events::read_batches;
 use binlog_task::{Context, Error};

@@ -2,8 +2,8 @@
 //! have to reread them.
 
 use binlog_catalog::{Event, Remarks};
-use binlog_changes::LastImages;
-use binlog_pull::EventBatch;
+use binlog_net_changes::LastImages;
+use binlog_pump_client::EventBatch;
 use binlog_task::Error;
 use binlog_task::reading::counts::Counts;
 use binlog_types::{CommitTs, SchemaVersion, TableId};
@@ -85,7 +85,7 @@ mod tests {
     use binlog_catalog::{
         ChangeKind, Chunk, ColumnType, RowChange, TableBuilder, TableRef, Transaction, Value,
     };
-    use binlog_changes::MemoryLimits;
+    use binlog_net_changes::MemoryLimits;
     use binlog_types::StartTs;
 
     use super::*;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, TableKind, TableRef};
-use binlog_database::{Destination, Session, definitions};
 use binlog_snapshot::SCHEMA;
+use binlog_sql_client::{Destination, Session, definitions};
 use binlog_task::Error;
 use binlog_types::CommitTs;
 

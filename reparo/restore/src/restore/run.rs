@@ -1,7 +1,7 @@
 //! `reparo` without a subcommand: restores a range of binlogs.
 
 use binlog_catalog::Event;
-use binlog_pull::EventBatch;
+use binlog_pump_client::EventBatch;
 use binlog_range::{CheckedRange, RangeReader};
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::reading::counts::Counts;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use binlog_catalog::Event;
-use binlog_pull::EventBatch;
+use binlog_pump_client::EventBatch;
 use binlog_task::Error;
 use binlog_types::CommitTs;
 

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use binlog_database::Destination;
 use binlog_range::{CheckedRange, RangeFeed};
 use binlog_sink::{RecycleBin, Sink, SinkOptions};
 use binlog_snapshot::SCHEMA;
+use binlog_sql_client::Destination;
 use binlog_task::Error;
 use binlog_task::bookkeeping::own_tables::without_backslashes;
 use binlog_types::{CommitTs, Range, SchemaVersion};

@@ -9,9 +9,9 @@ mod row;
 use std::path::Path;
 use std::time::Duration;
 
-use binlog_database::{Destination, MAX_IDLE_SECONDS, OwnTable, Session, lock_file};
-use binlog_disk::FileLock;
+use binlog_fs::FileLock;
 use binlog_snapshot::{LOAD_TABLES, SCHEMA};
+use binlog_sql_client::{Destination, MAX_IDLE_SECONDS, OwnTable, Session, lock_file};
 use binlog_task::Error;
 use binlog_task::bookkeeping::own_tables::{ACTIONS, LOCK_TIMEOUT_SECONDS, UNDO, lock_server};
 use binlog_types::{ClusterId, CommitTs};

@@ -2,8 +2,8 @@
 //! that had no subcommands allowed.
 
 use binlog_catalog::TableFilter;
-use binlog_database::{Destination, Session};
 use binlog_range::RangeFeed;
+use binlog_sql_client::{Destination, Session};
 use binlog_task::Error;
 use binlog_types::CommitTs;
 

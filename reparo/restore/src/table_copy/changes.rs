@@ -3,12 +3,12 @@
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
-use binlog_accidents::narrowed_columns;
+use binlog_anomaly::narrowed_columns;
 use binlog_catalog::internals::{DdlKind, Object, Verb};
 use binlog_catalog::{
     Ddl, Event, Row, SchemaChange, TableFilter, TableKind, TableRef, Transaction,
 };
-use binlog_pull::EventBatch;
+use binlog_pump_client::EventBatch;
 use binlog_range::{Bounds, CheckedRange, RangeSettings, Renames, RequiredNames};
 use binlog_sink::Doubts;
 use binlog_snapshot::SnapshotReader;

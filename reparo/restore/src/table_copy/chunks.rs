@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use binlog_changes::codec::row_size;
+use binlog_net_changes::codec::row_size;
 use binlog_task::Error;
 use binlog_task::reading::producer::Producer;
 use binlog_types::CommitTs;

@@ -1,8 +1,8 @@
 //! The settings of `reparo restore -live`.
 
-use binlog_changes::MemoryLimits;
-use binlog_database::{Destination, MySqlDestination};
+use binlog_net_changes::MemoryLimits;
 use binlog_range::{RangeSettings, Source};
+use binlog_sql_client::{Destination, MySqlDestination};
 
 /// Which tables to copy, as of which point in time, and where to.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{Row, Table};
-use binlog_changes::codec::put_value;
+use binlog_net_changes::codec::put_value;
 use binlog_undo::building_blocks::Link;
 
 use super::life::Scope;

@@ -16,7 +16,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use binlog_catalog::Value;
 use binlog_catalog::internals::QualifiedName;
-use binlog_changes::equal_values::key_index;
+use binlog_net_changes::equal_values::key_index;
 use binlog_task::Error;
 use binlog_undo::building_blocks::{Link, fit_columns};
 

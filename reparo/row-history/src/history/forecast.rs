@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use binlog_accidents::damage::Damage;
-use binlog_accidents::narrows;
+use binlog_anomaly::damage::Damage;
+use binlog_anomaly::narrows;
 use binlog_catalog::{Column, Row, TableRef};
 use binlog_task::Error;
 use binlog_types::JobId;

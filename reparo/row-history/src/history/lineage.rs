@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use binlog_accidents::damage::{Damage, damaged_tables};
-use binlog_accidents::incidents::is_scratch;
+use binlog_anomaly::damage::{Damage, damaged_tables};
+use binlog_anomaly::incidents::is_scratch;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{Column, Ddl, SchemaChange, TableFilter, TableRef};
 use binlog_types::Zone;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use binlog_catalog::internals::{QualifiedName, SCRATCH_PREFIX};
 use binlog_catalog::{Ddl, Row, RowChange, SchemaChange, TableRef};
-use binlog_changes::Sorter;
-use binlog_changes::codec::{put_optional_row, take_optional_row};
+use binlog_net_changes::Sorter;
+use binlog_net_changes::codec::{put_optional_row, take_optional_row};
 use binlog_task::Error;
 use binlog_types::TableId;
 use binlog_undo::building_blocks::damaged;

@@ -6,7 +6,7 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{RowChange, TableRef};
-use binlog_changes::equal_values::key_index;
+use binlog_net_changes::equal_values::key_index;
 use binlog_undo::building_blocks::Identity;
 use fixedbitset::FixedBitSet;
 

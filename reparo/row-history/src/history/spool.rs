@@ -1,8 +1,8 @@
 //! Buffers row changes in order, spilling to disk if necessary.
 
 use binlog_catalog::{ChangeKind, Row};
-use binlog_changes::codec::{put_optional_row, put_u64, take_optional_row, take_u64};
-use binlog_changes::{MemoryLimits, Sorter};
+use binlog_net_changes::codec::{put_optional_row, put_u64, take_optional_row, take_u64};
+use binlog_net_changes::{MemoryLimits, Sorter};
 use binlog_task::Error;
 use binlog_types::{CommitTs, RecordId, StartTs};
 use binlog_undo::building_blocks::damaged;

@@ -1,10 +1,10 @@
 //! A change of one row, with its role. The changes are sorted by row, and then by time.
 
 use binlog_catalog::Row;
-use binlog_changes::codec::{
+use binlog_net_changes::codec::{
     put_optional_row, put_u8, put_u32, put_u64, take_optional_row, take_u8, take_u32, take_u64,
 };
-use binlog_changes::{MemoryLimits, Sorter};
+use binlog_net_changes::{MemoryLimits, Sorter};
 use binlog_task::Error;
 use binlog_types::{CommitTs, RecordId, StartTs};
 use binlog_undo::building_blocks::{Link, damaged};

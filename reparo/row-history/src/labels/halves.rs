@@ -2,7 +2,7 @@
 //! the undo.
 
 use binlog_catalog::Table;
-use binlog_changes::KeyedChange;
+use binlog_net_changes::KeyedChange;
 use binlog_types::TableId;
 use binlog_undo::building_blocks::{Candidate, Link, Pairing, SplitUpdates, moves_rows_by_insert};
 

@@ -8,7 +8,7 @@
 use std::collections::HashMap;
 
 use binlog_catalog::{Row, Table, Value};
-use binlog_changes::equal_values::key_index;
+use binlog_net_changes::equal_values::key_index;
 
 use binlog_types::RecordId;
 

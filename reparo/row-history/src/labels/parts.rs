@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{ChangeKind, TableRef};
-use binlog_changes::Sorter;
+use binlog_net_changes::Sorter;
 use binlog_task::Error;
 use binlog_task::selection::condition::Condition;
 use binlog_undo::building_blocks::damaged;

@@ -3,8 +3,8 @@
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Row, Value, flag};
-use binlog_changes::KeyedChange;
-use binlog_changes::equal_values::key_index;
+use binlog_net_changes::KeyedChange;
+use binlog_net_changes::equal_values::key_index;
 use binlog_task::Error;
 use binlog_types::{RecordId, local_time};
 use binlog_undo::building_blocks::{Identity, integer_of};

@@ -8,7 +8,7 @@ use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Ddl, Event, Row, RowChange, SchemaChange, TableBuilder,
     TableRef, Transaction, Value,
 };
-use binlog_database::definitions::{ForeignKey, ForeignKeyActions, Reference};
+use binlog_sql_client::definitions::{ForeignKey, ForeignKeyActions, Reference};
 use binlog_types::{CommitTs, JobId, RecordId, SchemaVersion, StartTs, TableId};
 
 use crate::{Facts, Fate, History, Plan, Run, Target, Targets};

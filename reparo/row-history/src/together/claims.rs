@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::RangeInclusive;
 
 use binlog_catalog::{Column, Row, Table, flag};
-use binlog_changes::Sorter;
+use binlog_net_changes::Sorter;
 use binlog_task::Error;
 use binlog_types::TableId;
 use binlog_undo::building_blocks::{damaged, unique_values};

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use binlog_catalog::Value;
 use binlog_catalog::internals::QualifiedName;
-use binlog_changes::equal_values::key_index;
+use binlog_net_changes::equal_values::key_index;
 use binlog_task::Error;
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::key_text;

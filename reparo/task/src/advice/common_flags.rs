@@ -4,8 +4,8 @@ use std::path::Path;
 
 use binlog_catalog::sql::backtick;
 use binlog_cli::{pd_addresses, shell_word, tls_files, without_password};
-use binlog_database::MySqlDestination;
 use binlog_range::{RangeSettings, RunningPumps, Source};
+use binlog_sql_client::MySqlDestination;
 
 use crate::advice::flashback::split_name;
 use crate::advice::inherited_flags::InheritedFlag;

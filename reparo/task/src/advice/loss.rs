@@ -4,7 +4,7 @@ use std::fmt;
 
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::has_ttl;
-use binlog_database::names::mysql_table;
+use binlog_sql_client::names::mysql_table;
 use binlog_types::{CommitTs, local_time};
 
 /// The [`Loss::cause`] of DROP COLUMN.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use binlog_cli::{error_text, new_action_entry};
-use binlog_database::{Destination, Session};
+use binlog_sql_client::{Destination, Session};
 use binlog_types::{ActionEntry, ActionResult, ClockHandle, Range, SystemClock, Ts};
 use serde_json::{Value, json};
 
@@ -209,7 +209,7 @@ async fn read(database: &Destination) -> Result<Vec<(ActionEntry, String)>, Erro
 
 #[cfg(test)]
 mod tests {
-    use binlog_database::MySqlDestination;
+    use binlog_sql_client::MySqlDestination;
     use binlog_testkit::SqlServer;
     use binlog_types::CommitTs;
 

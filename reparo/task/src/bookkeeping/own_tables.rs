@@ -3,8 +3,8 @@
 //! Their schema, `tidb_binlog_reparo`, also holds the tables of individual commands, the checkpoint
 //! of a restore's sink, and the progress of a backup load in [`binlog_snapshot::LOAD_TABLES`].
 
-use binlog_database::{MAX_IDLE_SECONDS, OwnTable, Session};
 use binlog_snapshot::SCHEMA;
+use binlog_sql_client::{MAX_IDLE_SECONDS, OwnTable, Session};
 use binlog_types::CommitTs;
 
 use crate::error::Error;

@@ -23,8 +23,8 @@ impl From<MapperError> for Error {
     }
 }
 
-impl From<binlog_changes::Error> for Error {
-    fn from(binlog_changes::Error { directory, source }: binlog_changes::Error) -> Self {
+impl From<binlog_net_changes::Error> for Error {
+    fn from(binlog_net_changes::Error { directory, source }: binlog_net_changes::Error) -> Self {
         Error::TemporaryFile { directory, source }
     }
 }

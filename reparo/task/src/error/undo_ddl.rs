@@ -34,7 +34,7 @@ pub enum DdlUndoError {
     #[error("cannot understand the answer of the database: {text}")]
     Unreadable { text: String },
     #[error("{}", server_message_without_values(&.0.to_string()))]
-    Database(binlog_database::Error),
+    Database(binlog_sql_client::Error),
     #[error("the database has not stored a value unchanged")]
     ValueChanged,
     #[error("stopped by a signal. Run the same command again to finish the undo of the DDL")]

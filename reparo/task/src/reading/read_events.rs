@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::Event;
-use binlog_pull::EventBatch;
+use binlog_pump_client::EventBatch;
 use binlog_range::{CountedInterval, RangeReader};
 use binlog_sink::Doubts;
 use binlog_types::Range;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use binlog_catalog::{RowChange, TableRef, Transaction};
-use binlog_changes::{TableVersions, VersionId};
+use binlog_net_changes::{TableVersions, VersionId};
 use binlog_types::{CommitTs, RecordId, StartTs};
 
 use crate::error::Error;

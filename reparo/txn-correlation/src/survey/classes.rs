@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_accidents::incidents::{Incident, Verb};
+use binlog_anomaly::incidents::{Incident, Verb};
 use binlog_catalog::internals::QualifiedName;
 use binlog_types::{CommitTs, Range};
 

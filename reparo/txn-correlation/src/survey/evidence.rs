@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use binlog_accidents::USUAL_RANK;
-use binlog_accidents::incidents::Verb;
+use binlog_anomaly::USUAL_RANK;
+use binlog_anomaly::incidents::Verb;
 
 use super::period::{
     MIN_MARGIN_MILLIS, MIN_SLACK_MILLIS, Period, REACH_MILLIS, Span, length, slack_of,

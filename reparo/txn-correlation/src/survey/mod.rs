@@ -21,7 +21,7 @@ mod ties;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_accidents::incidents::Incident;
+use binlog_anomaly::incidents::Incident;
 use binlog_types::{CommitTs, Range, RecordId, Ts};
 
 use self::classes::Shapes;

@@ -3,7 +3,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use binlog_accidents::incidents::Verb;
+use binlog_anomaly::incidents::Verb;
 use binlog_types::CommitTs;
 
 use crate::timeline::Timeline;

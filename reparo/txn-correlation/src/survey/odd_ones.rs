@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use binlog_accidents::MIN_ROWS;
+use binlog_anomaly::MIN_ROWS;
 
 use super::evidence::{Finding, Weight};
 use super::ties::Standing;

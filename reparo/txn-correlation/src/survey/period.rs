@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use binlog_accidents::incidents::MAX_PAUSE_MILLIS;
+use binlog_anomaly::incidents::MAX_PAUSE_MILLIS;
 
 /// The maximum distance between the mistake and a linked transaction.
 pub const REACH_MILLIS: i64 = MAX_PAUSE_MILLIS.cast_signed();

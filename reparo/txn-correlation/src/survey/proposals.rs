@@ -10,7 +10,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_accidents::incidents::{Incident, Verb};
+use binlog_anomaly::incidents::{Incident, Verb};
 use binlog_catalog::internals::QualifiedName;
 
 use super::classes::Shapes;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_accidents::incidents::Verb;
+use binlog_anomaly::incidents::Verb;
 
 use super::bystanders::{has, mark_of};
 use super::evidence::{Finding, Weight};

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
 
-use binlog_accidents::incidents::Verb;
+use binlog_anomaly::incidents::Verb;
 
 use super::rates::BURST_CHANCE;
 use crate::group::{Reason, ReferenceSource};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_accidents::incidents::Incident;
+use binlog_anomaly::incidents::Incident;
 use binlog_types::{CommitTs, Range, RecordId, StartTs};
 
 use super::generator::generate;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_accidents::incidents::Incident;
+use binlog_anomaly::incidents::Incident;
 use binlog_types::RecordId;
 
 use super::world::range;

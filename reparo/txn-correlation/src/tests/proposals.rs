@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_accidents::incidents::{HarmfulDdl, Incident};
+use binlog_anomaly::incidents::{HarmfulDdl, Incident};
 use binlog_catalog::{Ddl, SchemaChange};
 use binlog_types::{JobId, RecordId, SchemaVersion};
 

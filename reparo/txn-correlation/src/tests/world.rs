@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use binlog_accidents::incidents::{Incident, Run};
+use binlog_anomaly::incidents::{Incident, Run};
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, RowChange, TableBuilder, TableRef, Transaction, Value,

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use binlog_accidents::incidents::Verb;
+use binlog_anomaly::incidents::Verb;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{Column, Row, Table, TableRef, Value, tp};
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::{DDL_UNDO_PREFIX, UndoMark};
 use binlog_catalog::{ChangeKind, Chunk, Event, Transaction};
-use binlog_database::names::backtick;
+use binlog_sql_client::names::backtick;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{StartTs, TableId};

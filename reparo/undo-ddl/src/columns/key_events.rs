@@ -8,8 +8,8 @@
 use std::collections::HashMap;
 
 use binlog_catalog::{ChangeKind, Row, RowChange, Table};
-use binlog_changes::codec::put_value;
-use binlog_database::literal::push_literal;
+use binlog_net_changes::codec::put_value;
+use binlog_sql_client::literal::push_literal;
 use binlog_types::TableId;
 
 use crate::lineage::ColumnLineage;

@@ -1,6 +1,6 @@
 //! Restores the old type or the NOT NULL constraint of an existing column.
 
-use binlog_accidents::narrows;
+use binlog_anomaly::narrows;
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Column, ColumnType, Table, tp};
 use binlog_sink::tidb_column_definition;

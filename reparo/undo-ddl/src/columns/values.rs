@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::Column;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_database::names::backtick;
 use binlog_snapshot::SnapshotReader;
+use binlog_sql_client::names::backtick;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 

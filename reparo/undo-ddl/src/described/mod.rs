@@ -4,15 +4,15 @@
 
 pub mod parts;
 
-use binlog_accidents::damage::json_of;
-use binlog_accidents::incidents::{PartKind, parts_of};
+use binlog_anomaly::damage::json_of;
+use binlog_anomaly::incidents::{PartKind, parts_of};
 use binlog_catalog::internals::TtlRule;
 use binlog_catalog::{Column, Table, TableKind, TableRef};
-use binlog_database::literal;
-use binlog_database::names::backtick;
 use binlog_sink::{
     Definer, create_view_or_sequence, partition_clause_with, tidb_column_definition,
 };
+use binlog_sql_client::literal;
+use binlog_sql_client::names::backtick;
 use serde_json::Value as Json;
 
 #[derive(Default)]
@@ -155,6 +155,7 @@ fn comment_and_placement(json: &Json) -> String {
 
 /// Whether [`describe`] produces exactly this text for a column, index or constraint of `table`.
 pub(crate) fn has_part(table: &TableRef, text: &str) -> bool {
-    let described = binlog_database::shown_table::ShownTable::parse(&describe(table, 0).statement);
+    let described =
+        binlog_sql_client::shown_table::ShownTable::parse(&describe(table, 0).statement);
     described.is_some_and(|described| described.parts.iter().any(|part| part.text == text))
 }

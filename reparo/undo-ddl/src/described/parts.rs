@@ -1,12 +1,12 @@
 //! Reconstructs an index or a constraint from TiDB's metadata for its table, which outlives GC. See
 //! `TableInfo` in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/meta/model/table.go>.
 
-use binlog_accidents::incidents::{LostPart, PartKind};
+use binlog_anomaly::incidents::{LostPart, PartKind};
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{IndexColumn, Table, TableRef};
-use binlog_database::definitions::{ForeignKey, ForeignKeyActions, Reference};
-use binlog_database::literal;
-use binlog_database::names::backtick;
+use binlog_sql_client::definitions::{ForeignKey, ForeignKeyActions, Reference};
+use binlog_sql_client::literal;
+use binlog_sql_client::names::backtick;
 use serde_json::Value;
 
 /// The referential actions in the order of `ReferOptionType`, starting at 1. 0 means no clause.

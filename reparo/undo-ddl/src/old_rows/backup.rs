@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 use binlog_catalog::ddl::rename_databases;
 use binlog_catalog::internals::{QualifiedName, SCRATCH_PREFIX, SqlName as _};
 use binlog_catalog::{Database, Ddl, Event, SchemaChange, TableKind};
-use binlog_database::names::backtick;
-use binlog_database::{Destination, definitions};
 use binlog_formats::backup::{Backup, BackupKind};
 use binlog_restore::{
     DestinationSettings, RestoreSettings, RestoreTable, Stage as RestoreStage,
     restore_with_original_definitions,
 };
 use binlog_snapshot::{LoadTable, SelectedBackup, SnapshotReader};
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::{Destination, definitions};
 use binlog_task::Error;
 use binlog_task::backup_to_load::BackupToLoad;
 use binlog_task::bookkeeping::action_log::ActionLog;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use binlog_catalog::ddl::with_exact_strings;
 use binlog_catalog::{Column, ColumnType, Row, SchemaChange, Table, TableKind, TableRef, Value};
-use binlog_changes::codec::row_size;
 use binlog_cli::Progress;
-use binlog_database::names::backtick;
+use binlog_net_changes::codec::row_size;
 use binlog_sink::bulk::insert_rows;
 use binlog_snapshot::SnapshotReader;
+use binlog_sql_client::names::backtick;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::CommitTs;

@@ -1,6 +1,6 @@
 //! Classifies how a transaction that committed during the DDL affects the old rows.
 
-use binlog_accidents::damage::Damage;
+use binlog_anomaly::damage::Damage;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{ChangeKind, Column, Ddl, Event, Row, RowChange, Transaction};
 use binlog_range::{CheckedRange, RangeFeed};

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use binlog_accidents::damage::Damage;
+use binlog_anomaly::damage::Damage;
 use binlog_catalog::internals::{Partitioning, QualifiedName};
 use binlog_catalog::{Event, Row, Transaction};
 use binlog_range::{CheckedRange, RangeFeed, RangeSettings};

@@ -17,12 +17,12 @@ mod snapshot;
 
 use std::sync::Arc;
 
-use binlog_accidents::damage::Damage;
+use binlog_anomaly::damage::Damage;
 use binlog_catalog::{Row, TableRef};
 use binlog_cli::Progress;
-use binlog_database::names::backtick;
 use binlog_range::CheckedRange;
 use binlog_snapshot::SnapshotReader;
+use binlog_sql_client::names::backtick;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{CommitTs, Range, local_time};

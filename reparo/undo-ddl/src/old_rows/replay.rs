@@ -1,9 +1,9 @@
 //! Replays row changes into a side table.
 
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Transaction, Value};
-use binlog_database::literal::push_literal;
-use binlog_database::names::backtick;
 use binlog_sink::row_sql::{Layout, json_condition, json_value};
+use binlog_sql_client::literal::push_literal;
+use binlog_sql_client::names::backtick;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{CommitTs, StartTs};

@@ -8,7 +8,7 @@ use binlog_catalog::{ChangeKind, Column, Row};
 use binlog_cli::Progress;
 use binlog_range::CheckedRange;
 use binlog_range::saved::{FoundCopy, SavedCopies};
-use binlog_saving::{State, rows_of};
+use binlog_saved_copies::{State, rows_of};
 use binlog_task::Error;
 use binlog_types::{CommitTs, Range, TableId};
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use binlog_accidents::damage::json_of;
+use binlog_anomaly::damage::json_of;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{backtick, tokens};

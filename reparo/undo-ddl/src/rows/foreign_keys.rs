@@ -1,8 +1,8 @@
 //! Reports the rows whose foreign keys reference a reused ID or a missing row.
 
 use binlog_catalog::internals::SqlName as _;
-use binlog_database::definitions::{self, ForeignKey, Reference};
-use binlog_database::names::{backtick, mysql_table};
+use binlog_sql_client::definitions::{self, ForeignKey, Reference};
+use binlog_sql_client::names::{backtick, mysql_table};
 use binlog_task::Error;
 use binlog_task::advice::flashback::full_name;
 

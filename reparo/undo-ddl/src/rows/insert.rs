@@ -1,9 +1,9 @@
 //! Moves rows from the side table into the live table, without ever modifying an existing row.
 
-use binlog_accidents::damage::Damage;
+use binlog_anomaly::damage::Damage;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, Table};
-use binlog_database::names::backtick;
+use binlog_sql_client::names::backtick;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 

@@ -10,8 +10,8 @@ mod new_ids;
 mod objects;
 mod partitions;
 
-use binlog_accidents::damage::Damage;
-use binlog_database::names::backtick;
+use binlog_anomaly::damage::Damage;
+use binlog_sql_client::names::backtick;
 use binlog_task::Error;
 
 use super::journal::Stage;

@@ -3,8 +3,8 @@
 use crate::journal::NEW_IDS;
 use binlog_catalog::Table;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_database::names::{backtick, mysql_table};
-use binlog_database::{definitions, literal};
+use binlog_sql_client::names::{backtick, mysql_table};
+use binlog_sql_client::{definitions, literal};
 use binlog_task::Error;
 
 use super::counters::id_counter_of;

@@ -1,10 +1,10 @@
 //! Re-adds dropped partitions, unless other partitions have taken their names or values.
 
-use binlog_accidents::damage::{Damage, json_of, partitions_of};
+use binlog_anomaly::damage::{Damage, json_of, partitions_of};
 use binlog_catalog::Table;
 use binlog_catalog::internals::SqlName as _;
-use binlog_database::definitions;
-use binlog_database::names::backtick;
+use binlog_sql_client::definitions;
+use binlog_sql_client::names::backtick;
 use binlog_task::Error;
 use serde_json::Value as Json;
 

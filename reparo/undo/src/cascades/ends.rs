@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use binlog_catalog::internals::{Cascade, QualifiedName, SqlName as _};
 use binlog_catalog::{ChangeKind, Row, Table, TableRef, Value};
-use binlog_changes::equal_values::Equality;
+use binlog_net_changes::equal_values::Equality;
 use binlog_types::CommitTs;
 
 use super::links::{Certainty, KeyNumber, LostValues, Reference};

@@ -2,7 +2,7 @@
 
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::SqlName as _;
-use binlog_database::Session;
+use binlog_sql_client::Session;
 use binlog_task::Error;
 use binlog_task::error::undo::UndoError;
 

@@ -1,6 +1,6 @@
 //! Queries the database for rows that differ from their expected or desired state.
 
-use binlog_database::Session;
+use binlog_sql_client::Session;
 use binlog_task::Error;
 use binlog_task::error::undo::UndoError;
 

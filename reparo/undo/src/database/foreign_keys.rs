@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::SqlName as _;
-use binlog_database::Session;
-use binlog_database::definitions::{self, ForeignKey};
+use binlog_sql_client::Session;
+use binlog_sql_client::definitions::{self, ForeignKey};
 
 use binlog_task::reading::counts::RowCounts;
 

@@ -6,8 +6,8 @@
 
 use std::collections::HashSet;
 
-use binlog_database::Session;
 use binlog_sink::Fingerprints;
+use binlog_sql_client::Session;
 use binlog_task::Error;
 use binlog_types::TableId;
 
@@ -180,7 +180,7 @@ impl GroupWriter<'_> {
     async fn execute(&mut self, group: &GuardedGroup) -> Result<Execution, Error> {
         let mut result = self.session.execute(group.statement()).await;
         // Strict mode also rejects values that the table can hold, such as an ENUM's error value.
-        let is_lax = result.as_ref().is_err_and(binlog_database::Error::is_refused_value);
+        let is_lax = result.as_ref().is_err_and(binlog_sql_client::Error::is_refused_value);
         if is_lax {
             result = self.session.execute_without_strict_mode(group.statement()).await;
         }

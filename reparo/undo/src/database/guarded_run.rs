@@ -4,8 +4,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use binlog_database::Destination;
 use binlog_range::RangeSettings;
+use binlog_sql_client::Destination;
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::{Context, Error};
 use parking_lot::Mutex;

@@ -28,8 +28,8 @@ mod unit_writer;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use binlog_database::{Destination, Session};
 use binlog_range::RangeSettings;
+use binlog_sql_client::{Destination, Session};
 use binlog_task::error::undo::UndoError;
 use binlog_task::source_cluster::is_source;
 use binlog_task::{Context, Error};

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use binlog_database::{Session, shorten_sql};
+use binlog_sql_client::{Session, shorten_sql};
 use binlog_task::Error;
 use binlog_task::error::undo::UndoError;
 use binlog_task::output::masks::Masks;

@@ -5,8 +5,8 @@ use std::collections::HashMap;
 
 use binlog_catalog::{Index, Row};
 use binlog_cli::Progress;
-use binlog_database::Session;
 use binlog_sink::row_counts;
+use binlog_sql_client::Session;
 use binlog_task::Error;
 
 use super::differences::{ReadMode, are_in, count, failed, packets, zones};

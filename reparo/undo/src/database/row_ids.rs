@@ -6,8 +6,8 @@
 
 use std::collections::HashMap;
 
-use binlog_database::Session;
 use binlog_sink::Fingerprints;
+use binlog_sql_client::Session;
 use binlog_types::TableId;
 
 use super::part_stream::{Purpose, SharedPlan, parts};

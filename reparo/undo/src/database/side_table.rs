@@ -12,8 +12,8 @@
 
 use std::ops::Range;
 
-use binlog_database::{OwnTable, Session};
 use binlog_snapshot::SCHEMA;
+use binlog_sql_client::{OwnTable, Session};
 use binlog_task::Error;
 
 use super::differences::{ReadMode, failed, fetch_numbers};

@@ -14,10 +14,10 @@ use std::time::Duration;
 use binlog_catalog::{
     ChangeKind, ColumnType, Event, RowChange, TableBuilder, TableFilter, TableRef, Value,
 };
-use binlog_changes::{MemoryLimits, NetChange};
-use binlog_database::Session;
+use binlog_net_changes::{MemoryLimits, NetChange};
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
 use binlog_snapshot::SCHEMA;
+use binlog_sql_client::Session;
 use binlog_task::Context;
 use binlog_task::bookkeeping::own_tables::UNDO;
 use binlog_testkit::{Comparison, Mariadb, SqlServer, assert_same, fixtures};

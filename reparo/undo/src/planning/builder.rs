@@ -1,7 +1,7 @@
 //! Collects the changes of a range, and what happened to the same rows afterwards.
 
 use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, Transaction};
-use binlog_changes::{ChangeLabel, MemoryLimits, NetChangeBuilder, RowHistories};
+use binlog_net_changes::{ChangeLabel, MemoryLimits, NetChangeBuilder, RowHistories};
 use binlog_task::Error;
 use binlog_task::advice::loss::Loss;
 use binlog_task::output::masks::Masks;

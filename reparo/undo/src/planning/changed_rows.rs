@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_changes::{HistoryEntry, NetChange, NetChanges, RowHistories, TableVersions};
+use binlog_net_changes::{HistoryEntry, NetChange, NetChanges, RowHistories, TableVersions};
 use binlog_task::Error;
 use binlog_task::output::masks::Masks;
 use binlog_types::RecordId;

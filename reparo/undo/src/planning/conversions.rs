@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use binlog_catalog::internals::{new_column_ids, undone_job};
 use binlog_catalog::{Column, Ddl, Projection, Row, Table};
-use binlog_changes::equal_values::Equality;
+use binlog_net_changes::equal_values::Equality;
 use binlog_types::JobId;
 
 use self::partitions::LostPartitions;

@@ -14,7 +14,7 @@ use std::mem::take;
 
 use binlog_catalog::internals::new_column_ids;
 use binlog_catalog::{Column, Ddl, Event, Row, RowChange, SchemaChange, Table, Transaction};
-use binlog_changes::TableVersions;
+use binlog_net_changes::TableVersions;
 use binlog_task::Error;
 use binlog_task::error::undo::UndoError;
 use binlog_types::{ByteSize, RecordId, TableId};

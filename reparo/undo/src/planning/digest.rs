@@ -3,13 +3,13 @@
 //!
 //! | version | text | order of the rows |
 //! |---|---|---|
-//! | 1 | 64 hexadecimal digits | as in [`binlog_changes::NetChanges`], which depends on `-memory` |
+//! | 1 | 64 hexadecimal digits | as in [`binlog_net_changes::NetChanges`], which depends on `-memory` |
 //! | 2 | `2:` and 62 digits | by table and key |
 //! | 3 | `3:` and 62 digits | by unit, table and key |
 //!
 //! A new undo uses version 3. An interrupted one keeps its version.
 
-use binlog_changes::codec::put_row;
+use binlog_net_changes::codec::put_row;
 use sha2::{Digest as _, Sha256};
 
 use super::rules::PlanVersion;

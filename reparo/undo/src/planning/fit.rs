@@ -7,8 +7,8 @@ use std::ops::RangeInclusive;
 
 use binlog_catalog::codec::PackedTime;
 use binlog_catalog::{Column, ColumnType, JsonBinary, TimeKind, Value, flag, tp};
-use binlog_changes::codec::put_value;
-use binlog_changes::equal_values::first_characters;
+use binlog_net_changes::codec::put_value;
+use binlog_net_changes::equal_values::first_characters;
 use bytes::Bytes;
 
 use crate::sql::guarded_change::GuardedChange;

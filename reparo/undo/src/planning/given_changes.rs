@@ -1,7 +1,7 @@
 //! Builds a plan from row changes that were computed elsewhere, by grouping them into units and
 //! ordering them.
 
-use binlog_changes::MemoryLimits;
+use binlog_net_changes::MemoryLimits;
 use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::{Context, Error};
 use binlog_types::CommitTs;

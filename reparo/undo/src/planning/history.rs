@@ -1,7 +1,7 @@
 //! The history of a row and of each of its columns, starting at its first selected change.
 
 use binlog_catalog::{Column, Row, Table, Value};
-use binlog_changes::{HistoryEntry, Image, NetChange, TableVersions};
+use binlog_net_changes::{HistoryEntry, Image, NetChange, TableVersions};
 use binlog_types::{RecordId, TableId};
 
 use super::rules::Rules;

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 use binlog_task::Error;
 
 use super::rows::{change_size, split_copies};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::{Row, TableRef};
-use binlog_changes::{MemoryLimits, NetChange};
+use binlog_net_changes::{MemoryLimits, NetChange};
 use binlog_sink::zoned_columns;
 use binlog_task::Error;
 use binlog_task::advice::loss::ttl_warning;

@@ -1,11 +1,11 @@
 //! Decides how to undo the changes of one row.
 
 use binlog_catalog::{Column, Row, Table, TableRef, Value};
-use binlog_changes::codec::row_size;
-use binlog_changes::{Image, NetChange, TableVersions};
-use binlog_database::DbKind;
+use binlog_net_changes::codec::row_size;
+use binlog_net_changes::{Image, NetChange, TableVersions};
 use binlog_sink::row_sql::{Layout, changes_only_json_types};
 use binlog_sink::{refresh_zoned_values, zoned_columns};
+use binlog_sql_client::DbKind;
 use binlog_task::Error;
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::key_text;
@@ -451,7 +451,7 @@ pub(crate) fn split_copies(
 #[cfg(test)]
 mod tests {
     use binlog_catalog::ColumnType;
-    use binlog_changes::MemoryLimits;
+    use binlog_net_changes::MemoryLimits;
     use binlog_types::CommitTs;
 
     use super::*;

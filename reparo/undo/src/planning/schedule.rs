@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use binlog_catalog::TableRef;
-use binlog_changes::codec::{put_optional_row, take_optional_row};
-use binlog_changes::{MemoryLimits, NetChange, Sorter};
+use binlog_net_changes::codec::{put_optional_row, take_optional_row};
+use binlog_net_changes::{MemoryLimits, NetChange, Sorter};
 use binlog_task::Error;
 use binlog_types::{CommitTs, TableId};
 use bytes::{Buf as _, BufMut as _, Bytes};

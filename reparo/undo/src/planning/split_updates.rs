@@ -9,7 +9,7 @@ use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher as _, RandomState};
 
 use binlog_catalog::Table;
-use binlog_changes::KeyedChange;
+use binlog_net_changes::KeyedChange;
 use binlog_types::{RecordId, TableId};
 
 /// Changes with the same link belong to one unit.

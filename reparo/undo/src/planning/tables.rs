@@ -15,7 +15,7 @@ pub(super) mod tests;
 use std::borrow::Cow;
 use std::collections::HashMap;
 
-use binlog_accidents::deletes_data;
+use binlog_anomaly::deletes_data;
 use binlog_catalog::internals::{
     DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, QualifiedName, SqlName as _, UndoMark, undone_job,
 };
@@ -23,7 +23,7 @@ use binlog_catalog::meta::job_type::{DROP_COLUMN, DROP_COLUMNS, MULTI_SCHEMA_CHA
 use binlog_catalog::{
     Ddl, Index, Row, RowChange, SchemaChange, Table, TableFilter, TableRef, Transaction,
 };
-use binlog_changes::{HistoryEntry, Image, KeyedChange, RowHistories, TableVersions};
+use binlog_net_changes::{HistoryEntry, Image, KeyedChange, RowHistories, TableVersions};
 use binlog_task::advice::flashback::full_name;
 use binlog_task::advice::loss::{LOST_COLUMNS, Loss};
 use binlog_types::{CommitTs, TableId, local_time};
@@ -306,7 +306,7 @@ impl FollowedTables {
         &mut self,
         rows: &mut RowHistories,
         is_selected: impl Fn(&HistoryEntry) -> bool,
-    ) -> Result<(), binlog_changes::Error> {
+    ) -> Result<(), binlog_net_changes::Error> {
         if !self.tables.keys().any(|id| self.keys.has_folded(*id)) {
             return Ok(());
         }

@@ -3,7 +3,7 @@
 //! restored.
 
 use binlog_catalog::{ChangeKind, RowChange, Table};
-use binlog_changes::{Image, KeyedChange, RowHistories, TableVersions};
+use binlog_net_changes::{Image, KeyedChange, RowHistories, TableVersions};
 use binlog_task::Error;
 
 use super::rows::changes_unique_key;

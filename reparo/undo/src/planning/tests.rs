@@ -7,7 +7,7 @@ use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, Row, RowChange, TableBuilder, TableRef, Transaction,
     Value,
 };
-use binlog_changes::MemoryLimits;
+use binlog_net_changes::MemoryLimits;
 use binlog_snapshot::SCHEMA;
 use binlog_task::bookkeeping::own_tables::UNDO;
 use binlog_task::output::masks::Masks;

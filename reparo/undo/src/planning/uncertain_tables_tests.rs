@@ -5,7 +5,7 @@ use std::sync::Arc;
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, Transaction, Value,
 };
-use binlog_changes::MemoryLimits;
+use binlog_net_changes::MemoryLimits;
 use binlog_task::output::masks::Masks;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion, StartTs, TableId};

@@ -12,7 +12,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Index, Row, Table, Value};
-use binlog_changes::equal_values::{Equality, key_index};
+use binlog_net_changes::equal_values::{Equality, key_index};
 
 use crate::sql::guarded_change::{Guard, GuardedChange};
 

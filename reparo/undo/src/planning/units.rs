@@ -5,7 +5,7 @@
 //! makes the edges of each dependency adjacent. Only the forest is kept in memory, at 24 bytes per
 //! row up to the last row that is in a unit or skipped.
 
-use binlog_changes::{MemoryLimits, Sorter};
+use binlog_net_changes::{MemoryLimits, Sorter};
 use binlog_task::Error;
 
 use super::changed_rows::{ChangedRows, DecidedRow, Dependency, SortedRows, StreamContext};

@@ -6,8 +6,8 @@ use binlog_catalog::internals::{QualifiedName, undone_job};
 use binlog_catalog::{
     ChangeKind, ColumnType, Ddl, Row, RowChange, SchemaChange, Table, TableRef, Value,
 };
-use binlog_changes::equal_values::{Collation, key_index};
 use binlog_index::{Lookup, RowKey};
+use binlog_net_changes::equal_values::{Collation, key_index};
 use binlog_types::TableId;
 
 /// With more keys, false positives would let most blocks of their tables pass the filters.

@@ -11,8 +11,8 @@ mod unit_checks;
 
 use std::io::{self, Write};
 
-use binlog_database::literal::text as text_literal;
 use binlog_sink::{BEGIN_SQL, SESSION_SQL};
+use binlog_sql_client::literal::text as text_literal;
 use binlog_task::Error;
 use binlog_types::utc;
 use statements::{MAX_ROW_NAME, Statements};

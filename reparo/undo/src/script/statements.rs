@@ -13,8 +13,8 @@
 use std::collections::HashSet;
 use std::io::{self, Write};
 
-use binlog_database::literal::text as text_literal;
 use binlog_sink::Fingerprints;
+use binlog_sql_client::literal::text as text_literal;
 use binlog_task::output::masks::Masks;
 use binlog_types::TableId;
 

@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 
 use binlog_catalog::{Row, TableRef, Value};
-use binlog_database::literal;
-use binlog_database::names::backtick;
 use binlog_sink::row_sql::{self, Layout};
+use binlog_sql_client::literal;
+use binlog_sql_client::names::backtick;
 
 /// A change of one row, with the state that the row must have before it.
 #[derive(Clone, Debug, PartialEq)]

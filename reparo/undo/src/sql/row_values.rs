@@ -2,10 +2,10 @@
 //! `CASE id WHEN 1 THEN 10 WHEN 2 THEN 20 END`.
 
 use binlog_catalog::{Row, Value, tp};
-use binlog_database::literal;
 use binlog_sink::row_sql::{
     self, KeyList, Layout, any_condition, is_storable, key_of, quoted_column, time_text,
 };
+use binlog_sql_client::literal;
 
 /// Builds CASE expressions over a fixed list of rows, which it tells apart by their keys.
 pub(super) struct RowValues<'a> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_bucket::BucketUrl;
+use binlog_object_store::BucketUrl;
 use binlog_types::{Retention, parse_retention};
 
 #[derive(Clone, Debug, PartialEq, Eq)]

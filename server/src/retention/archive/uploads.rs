@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use binlog_archive::{Archiver, History, Upload};
-use binlog_bucket::Bucket;
 use binlog_index::IndexDirectory;
+use binlog_object_store::Bucket;
 use binlog_storage::Store;
 use binlog_types::{Backoff, CommitTs};
 use tokio::sync::oneshot;

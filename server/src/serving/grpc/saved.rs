@@ -2,7 +2,7 @@
 
 use binlog_proto::saved::saved_copies_server::SavedCopies;
 use binlog_proto::saved::{ListRequest, ListResponse, Page, PageRequest, SavedCopy};
-use binlog_saving::CopyId;
+use binlog_saved_copies::CopyId;
 use binlog_types::{CommitTs, JobId};
 use tokio::task::spawn_blocking;
 use tonic::{Request, Response, Status};

@@ -38,7 +38,7 @@ pub(crate) fn router(context: SharedContext) -> Router {
         .route("/metrics", get(health::metrics))
         .route("/health", get(health::health))
         .route("/ready", get(health::ready))
-        .merge(binlog_monitor::assets())
+        .merge(binlog_status_page::assets())
         .merge(guard.protect_originals(originals))
         .merge(guard.protect(protected))
         .fallback(not_found)

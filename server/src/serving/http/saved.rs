@@ -3,7 +3,7 @@
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use binlog_saving::{CopyStore, SavedCopy, State as CopyState, describe_state, id_of};
+use binlog_saved_copies::{CopyStore, SavedCopy, State as CopyState, describe_state, id_of};
 use binlog_types::{ByteSize, Ts, local_time};
 
 use super::text::text;

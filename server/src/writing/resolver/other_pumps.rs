@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use binlog_cluster::{NodeKind, NodeState};
-use binlog_pull::{ConnectOptions, Error, Member, MergedStream, StreamOptions};
+use binlog_pump_client::{ConnectOptions, Error, Member, MergedStream, StreamOptions};
 use binlog_types::{CommitTs, NodeId, StartTs};
 use tokio::task::JoinSet;
 use tokio::time::timeout;

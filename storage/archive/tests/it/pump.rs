@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use binlog_archive::{Archive, Archiver, Error, History, Upload};
-use binlog_bucket::Bucket;
 use binlog_index::IndexDirectory;
+use binlog_object_store::Bucket;
 use binlog_storage::{Commit, Options, Prewrite, Store, Write};
 use binlog_testkit::{S3Server, wait_until};
 use binlog_types::{

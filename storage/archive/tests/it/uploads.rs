@@ -141,7 +141,8 @@ fn before_the_bucket_answers_archived_binlogs_are_not_called_purged() {
     pump.commit(hour(1), &[10]);
     pump.connect().upload(pump.upload()).unwrap();
     pump.store().gc(hour(1)).unwrap();
-    let bucket = binlog_bucket::Bucket::open(&pump.server.url("archive").parse().unwrap()).unwrap();
+    let bucket =
+        binlog_object_store::Bucket::open(&pump.server.url("archive").parse().unwrap()).unwrap();
     let restarted = History::new(pump.store().clone(), pump.history.index().clone());
     assert_eq!(restarted.safe_point(), hour(1));
     let restarted = restarted.with_archive(&bucket, &std::env::temp_dir());
@@ -179,7 +180,7 @@ fn a_start_with_another_prefix_does_not_cost_the_schema_history() {
     pump.connect().upload(pump.upload()).unwrap();
     pump.store().gc(hour(1)).unwrap();
     let mistyped =
-        binlog_bucket::Bucket::open(&pump.server.url("archiv").parse().unwrap()).unwrap();
+        binlog_object_store::Bucket::open(&pump.server.url("archiv").parse().unwrap()).unwrap();
     let other = pump.history.clone().with_archive(&mistyped, &std::env::temp_dir());
     Archiver::connect(&other, "pump", hour(1)).unwrap().upload(pump.upload()).unwrap();
     assert_eq!((other.safe_point(), other.schema_needed_after()), (hour(1), CommitTs::ZERO));

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::io::{self, Read as _};
 
-use binlog_disk::Span;
+use binlog_fs::Span;
 use bytes::{Buf as _, Bytes};
 
 #[derive(Debug, Default)]

@@ -8,7 +8,7 @@ use std::io;
 use std::path::Path;
 
 use binlog_catalog::internals::{BufferedRow, RowKind};
-use binlog_disk::{Span, Spool};
+use binlog_fs::{Span, Spool};
 use binlog_proto::binlog::MutationType;
 use binlog_types::{SchemaVersion, TableId};
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, int64, key_len};

@@ -1,7 +1,7 @@
 //! Generates queries, some of which try to write, lock, wait or read what is hidden.
 //!
 //! `shop.items` and `shop.tags` are selected. The table `shop.vault`, the view `shop.peek` and the
-//! database `closed` are not. The unit tests of `binlog-query` include this file, too.
+//! database `closed` are not. The unit tests of `binlog-mysql-query` include this file, too.
 
 use rand::Rng;
 use rand::seq::IndexedRandom as _;

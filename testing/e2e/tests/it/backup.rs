@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use binlog_database::{definitions, literal};
 use binlog_e2e::program;
+use binlog_sql_client::{definitions, literal};
 use binlog_testkit::{
     Comparison, Mariadb, S3Fault, S3Server, SqlServer, TidbSnapshots, assert_same, fixtures, unzstd,
 };

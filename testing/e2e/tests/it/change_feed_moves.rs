@@ -6,7 +6,7 @@ use binlog_catalog::meta;
 use binlog_e2e::{System, program, pull_all};
 use binlog_proto::store::CapturedRequest;
 use binlog_proto::store::tables_client::TablesClient;
-use binlog_pull::PumpClient;
+use binlog_pump_client::PumpClient;
 use binlog_testkit::{FakeCluster, S3Server, wait_until};
 use binlog_types::Ts;
 

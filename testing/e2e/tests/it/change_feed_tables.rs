@@ -119,7 +119,7 @@ async fn every_reader_that_asks_for_other_tables_gets_an_error() {
         pull_all(system.ports()[0], system.cluster.cluster_id().0, stop.raw() as i64, LIMIT).await;
     refuses(format!("{:?}", pulled.unwrap_err()));
     // A released reader knows nothing of the selection.
-    let client = binlog_pull::PumpClient::connect(&system.hosts()[0]).await.unwrap();
+    let client = binlog_pump_client::PumpClient::connect(&system.hosts()[0]).await.unwrap();
     refuses(client.scan(stop.into(), None, None, 0, LIMIT, &[]).await.unwrap_err().to_string());
 
     let end = point("seed", "end").raw();

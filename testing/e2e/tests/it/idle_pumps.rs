@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use binlog_e2e::System;
 use binlog_proto::binlog::{Binlog, BinlogType};
-use binlog_pull::{Member, MergedStream, PumpClient, StreamOptions};
+use binlog_pump_client::{Member, MergedStream, PumpClient, StreamOptions};
 use binlog_testkit::{Client, FakeCluster, Outcome, eventually};
 use binlog_types::{CommitTs, NodeId, StartTs};
 use tokio::time::timeout;

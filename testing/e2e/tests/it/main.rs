@@ -62,7 +62,7 @@ mod security;
 mod shared_drainer;
 mod shared_recovery;
 mod slow_destination;
-#[path = "../../../../crates/sink/tests/it/sqlite.rs"]
+#[path = "../../../../common/sink/tests/it/sqlite.rs"]
 mod sqlite;
 mod support;
 mod table_copy;

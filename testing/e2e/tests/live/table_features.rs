@@ -255,7 +255,7 @@ fn undo_a_drop(site: &Site, features: &Features) -> Result<()> {
     Ok(())
 }
 
-/// Records what TiDB makes of each feature, for the tests of `crates/sink` that have no TiDB. With
+/// Records what TiDB makes of each feature, for the tests of `common/sink` that have no TiDB. With
 /// `BINLOG_SAVE_FEATURES=1`, replaces `testdata/table-features/recorded.jsonl`.
 pub(crate) fn record(programs: &TidbPrograms) -> Result<()> {
     let server = LoneTidb::start(programs)?;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use binlog_pull::internals::Merge;
-use binlog_pull::{Error, Record, RecordBatch};
+use binlog_pump_client::internals::Merge;
+use binlog_pump_client::{Error, Record, RecordBatch};
 use binlog_types::{CommitTs, Range, RecordId};
 
 use super::pump::Pump;

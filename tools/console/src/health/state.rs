@@ -222,7 +222,7 @@ pub struct Pump {
     /// How far its archive is behind. 0 without an archive.
     pub archive_lag: Duration,
     /// The saved copies of data removed by DDLs, including failed attempts.
-    pub saved_copies: Vec<binlog_saving::SavedCopy>,
+    pub saved_copies: Vec<binlog_saved_copies::SavedCopy>,
     /// Whether it runs with `-save-dropped`.
     pub saves_dropped: bool,
     /// Why it currently cannot save copies.
@@ -301,7 +301,7 @@ pub struct DrainerStatus {
     /// each cause.
     pub tables_in_doubt: Vec<TableInDoubt>,
     /// The tables that it has copied or compared.
-    pub tables: Vec<binlog_monitor::TableReport>,
+    pub tables: Vec<binlog_status_page::TableReport>,
     /// Its checkpoint. During a copy, the registry holds the copy's snapshot timestamp instead.
     #[serde(rename = "LastTS")]
     pub checkpoint: CommitTs,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_cluster::{BinlogStatus, NodeState};
-use binlog_monitor::page::{Tone, badge, facts, meter};
+use binlog_status_page::page::{Tone, badge, facts, meter};
 use binlog_types::{ByteSize, CommitTs};
 use maud::{Markup, Render, html};
 

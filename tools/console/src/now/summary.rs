@@ -1,6 +1,6 @@
 //! The top of the page: whether a restore is possible, and the findings.
 
-use binlog_monitor::page::{Tone, badge};
+use binlog_status_page::page::{Tone, badge};
 use maud::{Markup, html};
 
 use crate::health::{Finding, Restore, Severity, Verdict};

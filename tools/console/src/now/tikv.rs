@@ -1,8 +1,8 @@
 //! The "Now" page for `-from tikv://`, where what is recoverable depends on TiKV and not on any
 //! pump.
 
-use binlog_monitor::page::Tone;
 use binlog_range::{Error, RangeFeed};
+use binlog_status_page::page::Tone;
 use maud::{Markup, html};
 
 use super::samples::Sample;

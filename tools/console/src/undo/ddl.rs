@@ -4,8 +4,8 @@ use std::path::Path;
 
 use binlog_formats::backup::BackupKind;
 use binlog_inspect::BackupWindow;
-use binlog_monitor::page::Tone;
 use binlog_range::Source;
+use binlog_status_page::page::Tone;
 use binlog_task::advice::common_flags::table_argument;
 use binlog_task::advice::flashback::advice_for_losses;
 use binlog_task::advice::loss::Loss;

@@ -59,8 +59,9 @@ impl Setup {
         let mut writer = self.open();
         self.store.set_fault(S3Fault::ReadOnly);
         commits.iter().for_each(|ts| writer.append(&text(*ts, 0, OBJECT_BYTES)).unwrap());
-        let is_denied =
-            |error: Error| matches!(error, Error::Bucket(binlog_bucket::Error::Denied { .. }));
+        let is_denied = |error: Error| {
+            matches!(error, Error::Bucket(binlog_object_store::Error::Denied { .. }))
+        };
         assert!(wait_until(LIMIT, || writer.complete(CommitTs::MAX).is_err_and(is_denied)));
         assert_eq!(writer.uploaded(), 0);
         self.store.set_fault(S3Fault::None);

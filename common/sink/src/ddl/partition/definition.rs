@@ -1,7 +1,7 @@
 //! Reads the partitions of a table from TiDB's JSON, and writes them as SQL.
 
 use binlog_catalog::Table;
-use binlog_database::names::backtick;
+use binlog_sql_client::names::backtick;
 use serde::Deserialize;
 
 /// A name in the JSON of a table definition, which TiDB writes.

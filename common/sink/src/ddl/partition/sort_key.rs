@@ -3,7 +3,7 @@
 //! <https://github.com/pingcap/tidb/tree/v8.5.3/pkg/util/collate>.
 
 use binlog_catalog::{Column, Ddl, SchemaChange, TableRef};
-use binlog_database::names::{backtick, mysql_table};
+use binlog_sql_client::names::{backtick, mysql_table};
 
 use super::definition::{KEY, PartitionInfo};
 use crate::ddl::dialect::Dialect;

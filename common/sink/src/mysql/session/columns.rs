@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, Ddl, Event, SchemaChange, Table, TableKind, TableRef, doubt_about};
-use binlog_database::definitions;
+use binlog_sql_client::definitions;
 use binlog_types::{CommitTs, DoubtCause};
 use tokio::time::Instant;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_catalog::TableRef;
-use binlog_database::definitions;
+use binlog_sql_client::definitions;
 use tokio::time::Instant;
 
 use crate::dml::own_index::{IndexPart, UniqueIndex};

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use binlog_database::{DbKind, definitions};
+use binlog_sql_client::{DbKind, definitions};
 use binlog_types::Zone;
 use sqlx::Row as _;
 
@@ -30,7 +30,7 @@ impl Server {
         let rows = connection
             .fetch(&format!(
                 "SELECT {}, @@max_allowed_packet, @@global.time_zone",
-                binlog_database::VERSION
+                binlog_sql_client::VERSION
             ))
             .await
             .map_err(&sink_error)?;
@@ -49,7 +49,8 @@ impl Server {
             match connection.read(query).await {
                 Ok(names) => collations.extend(names.iter().map(|name| name.to_ascii_lowercase())),
                 // 1054: MariaDB before 10.10 does not have this column.
-                Err(error) if binlog_database::error_class::server_code(&error) == Some(1054) => {}
+                Err(error) if binlog_sql_client::error_class::server_code(&error) == Some(1054) => {
+                }
                 Err(error) => return Err(sink_error(error)),
             }
         }

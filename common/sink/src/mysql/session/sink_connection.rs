@@ -2,7 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
-use binlog_database::{MySqlDestination, connection};
+use binlog_sql_client::{MySqlDestination, connection};
 use binlog_types::DoubtCause;
 
 use crate::doubts::Doubts;

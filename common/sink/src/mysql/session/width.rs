@@ -1,7 +1,7 @@
 //! Checks whether a downstream column can store every value of the upstream column.
 
 use binlog_catalog::{Column, tp};
-use binlog_database::describe::{type_arguments, type_code};
+use binlog_sql_client::describe::{type_arguments, type_code};
 
 use crate::ddl::existing_table::listed_member;
 

@@ -9,8 +9,8 @@
 
 use std::time::Duration;
 
-use binlog_database::literal;
-use binlog_database::names::backtick;
+use binlog_sql_client::literal;
+use binlog_sql_client::names::backtick;
 use binlog_types::{ClusterId, CommitTs};
 use sqlx::Row as _;
 use tokio::time::Instant;

@@ -4,8 +4,8 @@
 //! rows, so it reflects what the downstream actually contains. The sink writes it before each
 //! checkpoint.
 
-use binlog_database::literal;
-use binlog_database::names::mysql_table;
+use binlog_sql_client::literal;
+use binlog_sql_client::names::mysql_table;
 use binlog_types::ClusterId;
 use sqlx::Row as _;
 

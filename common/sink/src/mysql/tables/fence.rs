@@ -4,8 +4,8 @@
 //! transactions. A new sink replaces all of these rows. A transaction of the earlier sink therefore
 //! either commits before the replacement, conflicts at COMMIT, or finds no row and is rolled back.
 
-use binlog_database::literal;
-use binlog_database::writer::Writer;
+use binlog_sql_client::literal;
+use binlog_sql_client::writer::Writer;
 
 use crate::Error;
 use crate::mysql::session::sink_connection::Connection;

@@ -1,6 +1,6 @@
 //! Reads which tables a server has in its recycle bin.
 
-use binlog_database::{DbKind, definitions};
+use binlog_sql_client::{DbKind, definitions};
 
 use crate::ddl::recycle_bin::{self, BinContents};
 use crate::mysql::session::server::Server;

@@ -4,8 +4,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use binlog_database::literal;
-use binlog_database::names::mysql_table;
+use binlog_sql_client::literal;
+use binlog_sql_client::names::mysql_table;
 use binlog_types::{ClusterId, CommitTs, RecordId, StartTs};
 use sqlx::Row as _;
 

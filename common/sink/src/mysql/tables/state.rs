@@ -13,8 +13,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::Ddl;
-use binlog_database::names::backtick;
-use binlog_database::writer::Writer;
+use binlog_sql_client::names::backtick;
+use binlog_sql_client::writer::Writer;
 use binlog_types::{CommitTs, JobId, RecordId, StartTs};
 use sqlx::Row as _;
 

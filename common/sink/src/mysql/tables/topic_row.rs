@@ -1,7 +1,7 @@
 //! The statements for a checkpoint in the Go arbiter's format: one row per Kafka topic, with the
 //! commit_ts and a status that is 0 after a clean shutdown.
 
-use binlog_database::literal;
+use binlog_sql_client::literal;
 
 use crate::Checkpoint;
 

@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use binlog_catalog::{Column, Row, Value};
-use binlog_database::literal::lossy_text;
+use binlog_sql_client::literal::lossy_text;
 use binlog_types::CommitTs;
 use sqlx::Row as _;
 

@@ -3,12 +3,12 @@
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, doubt_about};
-use binlog_database::connection::Retries;
-use binlog_database::definitions::{self, HIDDEN_KEY};
-use binlog_database::error_class::{
+use binlog_sql_client::connection::Retries;
+use binlog_sql_client::definitions::{self, HIDDEN_KEY};
+use binlog_sql_client::error_class::{
     ALREADY_DONE, ErrorClass, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS, classify, server_code,
 };
-use binlog_database::{DbKind, NotApplied, shorten_sql};
+use binlog_sql_client::{DbKind, NotApplied, shorten_sql};
 use binlog_types::{DoubtCause, RecordId, server_message_without_values};
 
 use super::ddl_history::MarkedDdl;
@@ -238,7 +238,7 @@ impl DdlRun {
                 && let Some(schema) = &statement.default_schema
             {
                 result = connection
-                    .execute(&format!("USE {}", binlog_database::names::backtick(schema)))
+                    .execute(&format!("USE {}", binlog_sql_client::names::backtick(schema)))
                     .await;
             }
             if result.is_ok() {

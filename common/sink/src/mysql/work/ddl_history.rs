@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{SchemaChange, TableRef};
-use binlog_database::literal;
+use binlog_sql_client::literal;
 use binlog_types::CommitTs;
 use sqlx::Row as _;
 

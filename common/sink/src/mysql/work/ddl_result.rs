@@ -10,7 +10,7 @@ use binlog_catalog::ddl::{strings_in, unquoted_text};
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Index, SchemaChange, Table, TableKind, TableRef, tp};
-use binlog_database::definitions::{self, ColumnAttributes, PartitionInfo, Query};
+use binlog_sql_client::definitions::{self, ColumnAttributes, PartitionInfo, Query};
 
 use crate::Error;
 use crate::ddl::defined_columns;

@@ -3,11 +3,11 @@
 //! would alter the new rows.
 
 use binlog_catalog::Ddl;
-use binlog_database::DbKind;
-use binlog_database::connection::Retries;
-use binlog_database::definitions;
-use binlog_database::error_class::{ErrorClass, classify, server_code};
-use binlog_database::names::{backtick, mysql_table};
+use binlog_sql_client::DbKind;
+use binlog_sql_client::connection::Retries;
+use binlog_sql_client::definitions;
+use binlog_sql_client::error_class::{ErrorClass, classify, server_code};
+use binlog_sql_client::names::{backtick, mysql_table};
 use binlog_types::Doubt;
 
 use crate::ddl::doubts::NewTable;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use binlog_catalog::Row;
-use binlog_database::literal;
+use binlog_sql_client::literal;
 use sqlx::Row as _;
 use sqlx::mysql::MySqlRow;
 

@@ -4,8 +4,8 @@
 //! A chunk is released from memory once it is written, so only the caller can retry the transaction
 //! after a failure: it receives [`Error::Interrupted`], and rereads the stream from the checkpoint.
 
-use binlog_database::connection::Retries;
-use binlog_database::error_class::{REFUSED_BY_GROUP, server_code};
+use binlog_sql_client::connection::Retries;
+use binlog_sql_client::error_class::{REFUSED_BY_GROUP, server_code};
 use binlog_types::{Doubt, DoubtCause};
 
 use super::progress_transaction::ProgressTransaction;

@@ -7,10 +7,10 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Row};
-use binlog_database::connection::Retries;
-use binlog_database::error_class::{ErrorClass, classify};
-use binlog_database::server_identity::LostCommits;
-use binlog_database::{NotApplied, shorten_sql};
+use binlog_sql_client::connection::Retries;
+use binlog_sql_client::error_class::{ErrorClass, classify};
+use binlog_sql_client::server_identity::LostCommits;
+use binlog_sql_client::{NotApplied, shorten_sql};
 use binlog_types::CommitTs;
 
 use crate::dml::copy_counts::{CopyCount, net_copy_counts};

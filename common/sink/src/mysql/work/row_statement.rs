@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use binlog_catalog::sql::tokens;
-use binlog_database::error_class::server_code;
+use binlog_sql_client::error_class::server_code;
 use binlog_types::{CommitTs, DoubtCause};
 
 use crate::mysql::session::sink_connection::Connection;

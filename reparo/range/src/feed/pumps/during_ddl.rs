@@ -6,7 +6,7 @@ use binlog_catalog::meta::{JobStep, Notice};
 use binlog_catalog::packed::unpack_json;
 use binlog_catalog::{Start, TableFilter};
 use binlog_proto::store::ObjectKind;
-use binlog_pull::{EventStream, Record};
+use binlog_pump_client::{EventStream, Record};
 use binlog_types::{CommitTs, JobId, Range, SchemaVersion};
 use prost::Message as _;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use binlog_catalog::{FilterLists, TableList, UnknownDdlPolicy};
 use binlog_cluster::{NodeState, NodeStatus};
-use binlog_pull::{ConnectOptions, SchemaSource, TikvSchema};
+use binlog_pump_client::{ConnectOptions, SchemaSource, TikvSchema};
 use binlog_types::{ClusterId, CommitTs, SystemClock};
 
 use super::Pumps;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{CapturedTables, FilterLists, SYSTEM_SCHEMAS, TableFilter};
-use binlog_pull::{SchemaFetcher, SchemaStart};
+use binlog_pump_client::{SchemaFetcher, SchemaStart};
 use binlog_types::{CommitTs, Range, SchemaVersion};
 use tokio::time::{Instant, sleep};
 

@@ -98,7 +98,7 @@ fn a_second_writer_is_refused() {
         assert!(
             matches!(
                 error,
-                Error::InUse { .. } | Error::Bucket(binlog_bucket::Error::Locked { .. })
+                Error::InUse { .. } | Error::Bucket(binlog_object_store::Error::Locked { .. })
             ),
             "{error}"
         );
@@ -127,7 +127,7 @@ fn an_unusable_bucket_is_found_at_the_start() {
     assert!(matches!(error, Error::KeyFile { .. }), "{error}");
     server.set_fault(S3Fault::ReadOnly);
     let error = Writer::open(&settings(&url, 0, 10)).unwrap_err();
-    assert!(matches!(error, Error::Bucket(binlog_bucket::Error::Denied { .. })), "{error}");
+    assert!(matches!(error, Error::Bucket(binlog_object_store::Error::Denied { .. })), "{error}");
 }
 
 #[test]

@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::Event;
-use binlog_database::Session;
 use binlog_range::CheckedRange;
 use binlog_sink::Error as SinkError;
+use binlog_sql_client::Session;
 use binlog_task::output::masks::Masks;
 use binlog_task::reading::counts::Counts;
 use binlog_task::reading::progress_bar::ProgressBar;

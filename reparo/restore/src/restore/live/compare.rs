@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use binlog_database::Session;
 use binlog_sink::{Error as SinkError, RowPattern, row_counts};
+use binlog_sql_client::Session;
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::key_text;
 use binlog_types::local_time;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_database::{Error, Session, definitions};
+use binlog_sql_client::{Error, Session, definitions};
 use binlog_types::{CommitTs, TableId};
 
 /// All names in this module are in lower case.

@@ -9,7 +9,7 @@ use std::collections::{BTreeSet, HashMap};
 use binlog_catalog::{
     ChangeKind, Column, Row, RowChange, SchemaChange, Table, TableKind, TableRef,
 };
-use binlog_changes::TableVersion;
+use binlog_net_changes::TableVersion;
 use binlog_types::TableId;
 
 use super::table::lowercase_name;

@@ -3,8 +3,8 @@
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Event, TableFilter};
-use binlog_database::{Destination, Session};
 use binlog_range::CheckedRange;
+use binlog_sql_client::{Destination, Session};
 use binlog_task::reading::read_events::read_events;
 use binlog_task::source_cluster::is_source;
 use binlog_task::{Context, Error};

@@ -32,10 +32,10 @@ use std::collections::BTreeSet;
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter};
-use binlog_database::definitions::{self, TableType};
-use binlog_database::{Destination, Session};
 use binlog_formats::files::has_definition;
 use binlog_range::{CheckedRange, Renames};
+use binlog_sql_client::definitions::{self, TableType};
+use binlog_sql_client::{Destination, Session};
 use binlog_task::source_cluster::is_source;
 use binlog_task::{Context, Error};
 use binlog_types::CommitTs;
@@ -288,7 +288,7 @@ impl LiveDataCheck {
 pub(crate) async fn read_tables(
     session: &mut Session,
     filter: &TableFilter,
-) -> Result<BTreeSet<String>, binlog_database::Error> {
+) -> Result<BTreeSet<String>, binlog_sql_client::Error> {
     if session.is_sqlite() {
         let names = session.read(definitions::sqlite::all_tables()).await?;
         let names = names.iter().map(|name| name.folded());

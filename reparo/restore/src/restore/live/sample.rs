@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, HashMap};
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{ChangeKind, ColumnType, Ddl, RowChange, SchemaChange, Table, TableRef};
-use binlog_changes::{TableVersion, TableVersions, VersionId};
+use binlog_net_changes::{TableVersion, TableVersions, VersionId};
 use binlog_types::CommitTs;
 
 use super::table::{Precision, SampledTable, lowercase_name};

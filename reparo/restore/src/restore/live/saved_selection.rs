@@ -2,7 +2,7 @@
 //! cluster, so that the restore can resume.
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::{Destination, Session};
+use binlog_sql_client::{Destination, Session};
 use binlog_task::Error;
 use serde_json::{Value, json};
 

@@ -5,10 +5,10 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, Row, Value};
-use binlog_changes::TableVersion;
-use binlog_changes::codec::copy_value;
-use binlog_database::names::sqlite_table_name;
+use binlog_net_changes::TableVersion;
+use binlog_net_changes::codec::copy_value;
 use binlog_sink::{RowPattern, ValueDigest};
+use binlog_sql_client::names::sqlite_table_name;
 use binlog_types::CommitTs;
 use sha2::{Digest as _, Sha256};
 

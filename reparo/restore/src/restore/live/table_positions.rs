@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::{Destination, Session};
+use binlog_sql_client::{Destination, Session};
 use binlog_task::Error;
 use binlog_task::error::in_place::InPlaceError;
 use binlog_types::{CommitTs, TableId};
@@ -84,7 +84,7 @@ impl TablePositions {
         destination: &Destination,
         tables: &[QualifiedName],
         position: Position,
-    ) -> Result<(), binlog_database::Error> {
+    ) -> Result<(), binlog_sql_client::Error> {
         let through = match position {
             Position::Unfinished => "NULL".to_owned(),
             Position::Through(through) => through.to_string(),

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, ColumnType, Row, RowChange, TableBuilder, TableRef, Value};
-use binlog_database::MySqlDestination;
+use binlog_sql_client::MySqlDestination;
 use binlog_task::output::masks::Masks;
 use binlog_testkit::SqlServer;
 use binlog_types::{SchemaVersion, TableId};

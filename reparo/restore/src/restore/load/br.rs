@@ -1,9 +1,9 @@
 //! Builds the `br restore` command for a BR backup.
 
-use binlog_bucket::Location;
 use binlog_cli::shell_word;
-use binlog_database::{Session, definitions};
+use binlog_object_store::Location;
 use binlog_range::RequiredNames;
+use binlog_sql_client::{Session, definitions};
 
 /// Returns the `br restore` command for the backup in `dir`. `selected` holds the databases and
 /// tables that the user named.

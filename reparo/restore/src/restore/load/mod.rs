@@ -10,11 +10,11 @@ mod br;
 mod decision;
 mod plan;
 
-use binlog_database::Destination;
 use binlog_formats::backup::DumpForm;
 use binlog_range::CheckedRange;
 use binlog_sink::Doubts;
 use binlog_snapshot::{Load, LoadTable};
+use binlog_sql_client::Destination;
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::reading::summary::Summary;
 use binlog_task::{Context, Error};

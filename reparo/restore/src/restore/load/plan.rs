@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use binlog_bucket::Location;
-use binlog_database::{Destination, Session};
 use binlog_formats::backup::{Backup, BackupKind};
+use binlog_object_store::Location;
 use binlog_snapshot::{LoadTable, SelectedBackup};
+use binlog_sql_client::{Destination, Session};
 use binlog_task::Error;
 use binlog_task::backup_to_load::BackupToLoad;
 use binlog_task::bookkeeping::own_tables::without_backslashes;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Database, Row, RowChange, TableBuilder, Transaction, Value,
 };
-use binlog_database::{Destination, MySqlDestination, Session};
 use binlog_sink::{Checkpoint, RecycleBin, Sink, SinkOptions};
+use binlog_sql_client::{Destination, MySqlDestination, Session};
 use binlog_testkit::Mariadb;
 use binlog_types::{JobId, SchemaVersion, StartTs};
 use rand::rngs::SmallRng;

@@ -1,6 +1,6 @@
 //! The record of restores in real databases.
 
-use binlog_database::MySqlDestination;
+use binlog_sql_client::MySqlDestination;
 use binlog_testkit::SqlServer;
 use binlog_types::CommitTs;
 

@@ -139,7 +139,7 @@ pub fn open(path: &Path) -> Result<(Box<dyn Write + Send>, String), Error> {
         ));
     }
     let name = path.display().to_string();
-    if binlog_bucket::is_url(&name) {
+    if binlog_object_store::is_url(&name) {
         return Err(Error::Config(
             "-out must be a local file for this output, but it is a URL".to_owned(),
         ));

@@ -8,8 +8,8 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher as _};
 
 use binlog_catalog::{Column, Row, Table};
-use binlog_changes::KeyedChange;
-use binlog_changes::codec::put_value;
+use binlog_net_changes::KeyedChange;
+use binlog_net_changes::codec::put_value;
 
 use super::values::{Columns, ENTRY_BYTES, Write};
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use binlog_catalog::{Column, Value};
-use binlog_changes::equal_values::Equality;
+use binlog_net_changes::equal_values::Equality;
 use binlog_testkit::Mysql;
 
 use super::tests::collated;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use binlog_catalog::{Ddl, TableRef};
-use binlog_changes::TableVersion;
+use binlog_net_changes::TableVersion;
 
 use super::row_keys::RowKeys;
 use crate::planning::conversions::Conversions;

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Column, Ddl, IndexColumn, Row, RowChange, Table};
-use binlog_changes::KeyedChange;
-use binlog_changes::codec::{put_u32, put_u64};
-use binlog_changes::equal_values::{Equality, key_index};
+use binlog_net_changes::KeyedChange;
+use binlog_net_changes::codec::{put_u32, put_u64};
+use binlog_net_changes::equal_values::{Equality, key_index};
 use binlog_types::TableId;
 
 use crate::planning::conversions::successors::successors;

@@ -5,7 +5,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use binlog_changes::{Error, HistoryEntry, Image, RowHistories, VersionId};
+use binlog_net_changes::{Error, HistoryEntry, Image, RowHistories, VersionId};
 use binlog_types::{RecordId, TableId};
 
 use super::row_keys::Identity;

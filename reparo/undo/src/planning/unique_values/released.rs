@@ -4,7 +4,7 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_catalog::{Index, Row, Table, Value};
-use binlog_changes::codec::put_value;
+use binlog_net_changes::codec::put_value;
 
 use super::value_change::UniqueValueChange;
 use crate::sql::guarded_change::GuardedChange;

@@ -1,8 +1,8 @@
 //! The replication loses no row, column or constraint of the destination in silence.
 
 use anyhow::{Result, ensure};
-use binlog_database::{Destination, Session};
 use binlog_e2e::StandIn;
+use binlog_sql_client::{Destination, Session};
 use binlog_testkit::{Mariadb, Replica, SqlClient, SqlServer, wait_until};
 
 use super::{PATIENCE, expect_all};

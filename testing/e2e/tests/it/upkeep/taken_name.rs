@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use binlog_database::{Destination, Session};
 use binlog_e2e::StandIn;
+use binlog_sql_client::{Destination, Session};
 use binlog_testkit::{Mariadb, Replica};
 
 const COLUMNS: &str = "(id INT PRIMARY KEY, v INT, twice INT AS (2 * v))";

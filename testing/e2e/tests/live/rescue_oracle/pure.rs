@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, Result, ensure};
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{ChangeKind, RowChange, TableRef, Value, tp};
-use binlog_changes::MemoryLimits;
-use binlog_database::definitions::{ForeignKey, ForeignKeyActions, Reference};
-use binlog_targets::{
+use binlog_net_changes::MemoryLimits;
+use binlog_row_history::{
     Answer, DdlMistake, Facts, Fate, History, Part, Plan, Resolution, Run, Target, Targets,
 };
+use binlog_sql_client::definitions::{ForeignKey, ForeignKeyActions, Reference};
 use binlog_types::{CommitTs, JobId};
 use binlog_undo_ddl::{CopiedTable, DDL_UNDO_COPYING};
 

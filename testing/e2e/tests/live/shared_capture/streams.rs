@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail, ensure};
 use binlog_proto::binlog::PrewriteValue;
-use binlog_pull::{Member, MergedStream, RecordBatch, StreamOptions, StreamStatus};
+use binlog_pump_client::{Member, MergedStream, RecordBatch, StreamOptions, StreamStatus};
 use binlog_testkit::wait_until;
 use binlog_types::{CommitTs, NodeId, Range, RecordId, SchemaVersion};
 use bytes::Bytes;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_cluster::{NodeState, NodeStatus};
-use binlog_pull::{ConnectOptions, PumpClient};
+use binlog_pump_client::{ConnectOptions, PumpClient};
 use binlog_types::{ClusterId, CommitTs, Gap, Ts};
 
 use super::server::{Asker, read_metrics};

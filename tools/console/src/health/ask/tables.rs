@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::{SYSTEM_SCHEMAS, SchemaHistory};
-use binlog_pull::{ConnectOptions, Member, SchemaFetcher, SchemaStart};
+use binlog_pump_client::{ConnectOptions, Member, SchemaFetcher, SchemaStart};
 use binlog_types::{ClusterId, SchemaVersion};
 
 use super::server::Asker;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_saving::{State as CopyState, describe_state};
+use binlog_saved_copies::{State as CopyState, describe_state};
 use binlog_types::Ts;
 
 use crate::health::finding::Findings;

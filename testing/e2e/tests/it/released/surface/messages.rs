@@ -17,7 +17,7 @@ fn declarations(files: &[&str]) -> Facts {
     let mut facts = Facts::new();
     for name in files {
         let text =
-            fs::read_to_string(testdata_dir().join(format!("../crates/proto/proto/{name}.proto")))
+            fs::read_to_string(testdata_dir().join(format!("../common/proto/proto/{name}.proto")))
                 .unwrap();
         let code: Vec<&str> = text.lines().flat_map(|line| line.split("//").next()).collect();
         let mut blocks = vec![format!("{name}.proto")];

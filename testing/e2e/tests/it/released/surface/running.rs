@@ -205,7 +205,7 @@ fn metrics_in_the_code() -> Facts {
         "drainer/src",
     ]);
     let (names, _) = output_of(
-        grep.arg("crates/arbiter/src")
+        grep.arg("drainer/arbiter/src")
             .current_dir(fixtures::testdata_dir().join(".."))
             .output()
             .unwrap(),

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_database::{Destination, MySqlDestination, Session};
+use binlog_sql_client::{Destination, MySqlDestination, Session};
 use binlog_testkit::{Replica, SqlClient, wait_until};
 use binlog_types::Ts;
 use tokio::runtime::{Builder, Runtime};

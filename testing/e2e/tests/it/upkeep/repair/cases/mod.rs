@@ -6,7 +6,7 @@ mod shop;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_database::DbKind;
+use binlog_sql_client::DbKind;
 use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::wait_until;
 

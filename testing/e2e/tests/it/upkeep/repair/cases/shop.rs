@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_database::{DbKind, Destination, MySqlDestination, Session};
+use binlog_sql_client::{DbKind, Destination, MySqlDestination, Session};
 use binlog_testkit::{Replica, SqlClient, wait_until};
 use tokio::runtime::Runtime;
 
