@@ -52,12 +52,11 @@ pub use binlog_restore::{
     TableCopyReport, TableCopySettings, TableDigest,
 };
 pub use binlog_task::Error;
-pub use binlog_task::advice::common_flags::source_arguments;
-pub use binlog_task::advice::flashback::advice_for_losses;
-pub use binlog_task::advice::loss::Loss;
 pub use binlog_task::backup_to_load::BackupToLoad;
-pub use binlog_task::bookkeeping::action_log::{ActionsSettings, actions};
 pub use binlog_task::error::undo::UndoError;
+pub use binlog_task::hints::common_flags::source_arguments;
+pub use binlog_task::hints::flashback::advice_for_losses;
+pub use binlog_task::hints::loss::Loss;
 pub use binlog_task::output::text::Format;
 pub use binlog_task::reading::counts::{Counts, RowCounts};
 pub use binlog_task::reading::progress_bar::with_progress;
@@ -65,6 +64,7 @@ pub use binlog_task::reading::summary::Summary;
 pub use binlog_task::request::undo_options::{AppZone, UndoOptions};
 pub use binlog_task::selection::condition::{BoundCondition, Condition, ConditionError};
 pub use binlog_task::selection::transaction_id::TransactionId;
+pub use binlog_task::state_tables::action_log::{ActionsSettings, actions};
 pub use binlog_types::utc;
 pub use binlog_undo::{Conflict, UndoPlan, UndoReport, UndoScope, UndoSettings, write_undo_script};
 pub use command::{Command, shown_commands, shown_programs};

@@ -13,10 +13,10 @@ use binlog_restore::{
     BackupReport, BackupSettings, DrillReport, DrillSettings, Plan, ProveReport, ProveSettings,
     RestoreSettings, TableCopyReport, TableCopySettings,
 };
-use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::output::masks::Masks;
 use binlog_task::reading::summary::Summary;
 use binlog_task::request::undo_options::UndoOptions;
+use binlog_task::state_tables::action_log::ActionLog;
 use binlog_task::{Context, Error};
 use binlog_types::{ClockHandle, CommitTs, hide_values};
 use binlog_undo::{UndoPlan, UndoReport, UndoScope, UndoSettings};

@@ -11,13 +11,13 @@ use binlog_cli::{
 use binlog_inspect::{LookSummary, bytes_text};
 use binlog_restore::{DrillReport, TableCopy, allow_if_harmless};
 use binlog_sql_client::Destination;
-use binlog_task::advice::common_flags::CommonFlags;
-use binlog_task::advice::flashback::{advice_for_losses, announce_flashback};
-use binlog_task::bookkeeping::action_log::{ActionLog, ActionOutcome, last_entry};
 use binlog_task::error::undo::UndoError;
+use binlog_task::hints::common_flags::CommonFlags;
+use binlog_task::hints::flashback::{advice_for_losses, announce_flashback};
 use binlog_task::reading::counts::RowCounts;
 use binlog_task::reading::summary::Summary;
 use binlog_task::request::undo_options::UndoOptions;
+use binlog_task::state_tables::action_log::{ActionLog, ActionOutcome, last_entry};
 use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, Range, SystemClock, Ts, local_time};
 use binlog_undo::{UndoReport, UndoSettings};

@@ -11,7 +11,7 @@ use binlog_rescue::{
 };
 use binlog_sql_client::Destination;
 use binlog_task::Context;
-use binlog_task::bookkeeping::action_log::{ActionLog, ActionOutcome};
+use binlog_task::state_tables::action_log::{ActionLog, ActionOutcome};
 
 use crate::report_output::ReportOutput;
 use crate::settings::rescue::{Consent, RescueTask};

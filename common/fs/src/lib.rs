@@ -13,12 +13,12 @@
 pub mod checksum;
 mod data_dir;
 mod durable;
-mod freeing;
 mod lock;
+mod slow_delete;
 mod spool;
 
 pub use data_dir::{DirLock, DirLockError, ReadLock};
 pub use durable::{create_dir, rename, replace_file, replace_shared_file, sync_dir};
-pub use freeing::{FREEING_STEP_BYTES, HeldFile, ScratchDir};
 pub use lock::FileLock;
+pub use slow_delete::{FREEING_STEP_BYTES, HeldFile, ScratchDir};
 pub use spool::{Span, Spool, private_temp_dir};

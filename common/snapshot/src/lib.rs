@@ -31,7 +31,6 @@ mod kept_versions;
 mod load;
 mod moment;
 mod new_name;
-mod pace;
 mod ranges;
 mod reader;
 mod repair;
@@ -41,6 +40,7 @@ mod source_table;
 mod swap;
 mod table_pair;
 mod text_rows;
+mod throttle;
 
 pub use compare::{
     CompareProgress, ComparedRange, Comparison, Findings, HalfReadRange, RangeComparison, Sides,
@@ -58,7 +58,6 @@ pub use kept_versions::KeptVersions;
 pub use load::{LOAD_TABLES, Load, LoadRow, LoadTable, SCHEMA, SelectedBackup};
 pub use moment::read_before_drops;
 pub use new_name::NewName;
-pub use pace::Pace;
 pub use ranges::{Bound, Side};
 pub use reader::{SnapshotReader, TableSize};
 pub use repair::{Repair, RepairError, RepairedRows, SavedRows};
@@ -71,3 +70,4 @@ pub use swap::{
 };
 pub use table_pair::TablePair;
 pub use text_rows::{TextRows, text};
+pub use throttle::Pace;

@@ -17,6 +17,7 @@
 mod apply;
 mod bookmark;
 mod config;
+mod dedup;
 mod error;
 mod flags;
 #[cfg(test)]
@@ -26,7 +27,6 @@ mod lock;
 mod metrics;
 mod process;
 mod reader;
-mod repeats;
 mod run;
 mod settings;
 mod topic;

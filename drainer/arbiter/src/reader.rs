@@ -12,8 +12,8 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use crate::bookmark::Bookmark;
+use crate::dedup::Repeats;
 use crate::error::Error;
-use crate::repeats::Repeats;
 use crate::settings::Settings;
 use crate::topic::{POLL_INTERVAL, Topic};
 

@@ -17,7 +17,7 @@
 //! - `permission` decides which tables may be modified, and `advice` suggests remedies for the
 //!   others.
 //! - `scheduler` executes the requests, and `results` records their outcomes.
-//! - `first_copy` performs the initial load before replication starts.
+//! - `initial_load` performs the initial load before replication starts.
 //! - `table_copy` copies a single table online, and `catch_up` brings that copy up to date.
 //! - Both kinds of copy check their `privileges`, create tables with `definitions`, and record
 //!   their steps in the `journal`.
@@ -33,7 +33,7 @@ mod catch_up;
 mod comparing;
 mod context;
 mod definitions;
-mod first_copy;
+mod initial_load;
 mod journal;
 mod new_tables;
 mod pause;
@@ -89,7 +89,7 @@ pub struct Upkeep {
 /// not be opened. Applies only with `-copy`.
 pub async fn diagnose_open_failure(context: &Arc<Context>) -> Option<Failure> {
     let access = Access::open(context).await.ok()?.filter(|access| access.settings.copy)?;
-    match first_copy::check_access(&access).await {
+    match initial_load::check_access(&access).await {
         Err(failure @ Failure::Permanent(_)) => Some(failure),
         _ => None,
     }
@@ -125,9 +125,9 @@ impl Upkeep {
         }
         let journal = Journal::open(context, destination).await?;
         if needs_first_copy && let Some(access) = &access {
-            first_copy::prepare(access, &journal).await?;
+            initial_load::prepare(access, &journal).await?;
         } else {
-            first_copy::finish_earlier_run(context, &journal, destination, checkpoint).await?;
+            initial_load::finish_earlier_run(context, &journal, destination, checkpoint).await?;
             table_copy::finish_swaps(context, &journal, destination, checkpoint).await?;
         }
         create_routed_databases(context, destination).await?;
@@ -146,7 +146,7 @@ impl Upkeep {
     pub async fn run(self) -> Result<(), Failure> {
         let Upkeep { access, journal, needs_first_copy } = self;
         if needs_first_copy {
-            first_copy::run(&access, &journal).await?;
+            initial_load::run(&access, &journal).await?;
         }
         let scheduler = Scheduler::new(Arc::clone(&access), journal);
         tokio::select! {

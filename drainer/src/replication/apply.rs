@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 use crate::Error;
 use crate::context::Context;
 use crate::relay::{self, Blocking, Ready};
-use crate::replication::doubt_guard;
+use crate::replication::halt_on_suspect;
 use crate::replication::imports::ImportCursor;
 use crate::settings::destination::Output;
 
@@ -293,7 +293,7 @@ impl Applier {
         doubts.extend(self.doubt_missing_binlogs(after));
         let numbering = self.context.binlog_tail.borrow().numbering;
         let checked =
-            doubt_guard::check(&mut self.queue.sink, doubts, events, settings, numbering).await;
+            halt_on_suspect::check(&mut self.queue.sink, doubts, events, settings, numbering).await;
         checked.map_err(|source| Error::ApplyFailed { after, source })
     }
 

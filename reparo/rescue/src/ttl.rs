@@ -19,8 +19,8 @@ use binlog_range::{CheckedRange, RangeFeed, Source};
 use binlog_sql_client::error_class::{MISSING_OBJECT, server_code};
 use binlog_sql_client::literal;
 use binlog_task::Context;
-use binlog_task::bookkeeping::own_tables::{UNDO, mark_statement};
 use binlog_task::reading::read_events::read_events;
+use binlog_task::state_tables::own_tables::{UNDO, mark_statement};
 use binlog_types::{Range, RecordId, TableId, Ts};
 
 use crate::cluster::Cluster;

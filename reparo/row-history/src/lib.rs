@@ -11,22 +11,22 @@
 //!    plans and the remaining inputs. The *own* plans are those that the current command executes.
 //! 2. `history` collects the changes, and tracks their tables across DDLs.
 //! 3. `labels` assigns a role to each change, and sorts the changes by row.
-//! 4. `alone` replays each row in isolation to compute its `target`.
-//! 5. `together` checks the targets against unique keys, foreign keys and each other.
+//! 4. `replay` replays each row in isolation to compute its `target`.
+//! 5. `constraints` checks the targets against unique keys, foreign keys and each other.
 //!
 //! [`Targets`] runs the last three steps on a [`History`].
 
-mod alone;
+mod constraints;
 mod equality;
 mod facts;
 mod history;
 mod labels;
 mod plan;
+mod replay;
 mod target;
 mod targets;
 #[cfg(test)]
 mod tests;
-mod together;
 
 pub use facts::{Facts, PlanSet};
 pub use history::History;

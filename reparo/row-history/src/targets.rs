@@ -5,12 +5,12 @@ use std::sync::Arc;
 use binlog_task::Error;
 use binlog_task::output::masks::Masks;
 
+use crate::constraints::Decisions;
 use crate::facts::Facts;
 use crate::history::History;
 use crate::labels::{LabelledChanges, Remarks};
 use crate::target::Target;
-use crate::together::Decisions;
-use crate::{alone, labels, together};
+use crate::{constraints, labels, replay};
 
 /// The targets of the own plans' rows, and of other plans' rows that were blocked only by these.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl Targets {
     pub fn of(mut history: History, masks: &Masks) -> Result<Self, Error> {
         history.foresee_definitions();
         let (mut labelled, remarks) = labels::label(history)?;
-        let decisions = together::decide(&mut labelled, masks)?;
+        let decisions = constraints::decide(&mut labelled, masks)?;
         Ok(Targets { remarks, labelled, decisions })
     }
 
@@ -41,7 +41,7 @@ impl Targets {
 
     /// Whether some rows may have to change in one transaction.
     pub fn may_have_units(&self) -> bool {
-        together::may_have_units(&self.labelled)
+        constraints::may_have_units(&self.labelled)
     }
 
     /// Calls `each` for every row, by table and key. This can be repeated.
@@ -54,7 +54,7 @@ impl Targets {
     ) -> Result<(), Error> {
         let facts = self.facts();
         let mut count = 0;
-        alone::for_each_target(&mut self.labelled, |target| {
+        replay::for_each_target(&mut self.labelled, |target| {
             count += 1;
             self.decisions.apply(count - 1, target, &facts).map_or(Ok(()), &mut each)
         })

@@ -9,7 +9,7 @@ use binlog_inspect::ChangeFormat;
 use binlog_restore::DestinationSettings;
 use binlog_sql_client::{Destination, MySqlDestination, SparePassword};
 use binlog_task::Error;
-use binlog_task::advice::common_flags::UNKNOWN_SERVER;
+use binlog_task::hints::common_flags::UNKNOWN_SERVER;
 use binlog_task::output::text::Format;
 
 use super::values::{FlagUse, has_path, has_text, invalid, refuse_both};

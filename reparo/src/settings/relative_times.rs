@@ -2,7 +2,7 @@
 
 use binlog_sql_client::Destination;
 use binlog_task::Error;
-use binlog_task::bookkeeping::time_base::TimeBase;
+use binlog_task::state_tables::time_base::TimeBase;
 use binlog_types::{Ts, relative_time};
 use serde_json::Value;
 

@@ -3,8 +3,8 @@
 use binlog_inspect::{ActivitySettings, DiffSettings, LookSettings, parse_interval};
 use binlog_restore::ProveSettings;
 use binlog_task::Error;
-use binlog_task::bookkeeping::action_log::ActionsSettings;
 use binlog_task::request::Histogram;
+use binlog_task::state_tables::action_log::ActionsSettings;
 
 use super::invocation::{Invocation, positive};
 use super::output::{Env, Kind};

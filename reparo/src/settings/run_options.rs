@@ -4,12 +4,12 @@
 use binlog_formats::backup::DumpForm;
 use binlog_inspect::ActivityLimits;
 use binlog_sql_client::MySqlDestination;
-use binlog_task::advice::inherited_flags::InheritedFlags;
 use binlog_task::backup_to_load::BackupToLoad;
-use binlog_task::bookkeeping::time_base::TimeBase;
+use binlog_task::hints::inherited_flags::InheritedFlags;
 use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::selection::changed_columns::ChangedColumns;
 use binlog_task::selection::text_search::TextSearch;
+use binlog_task::state_tables::time_base::TimeBase;
 use binlog_task::{Context, Error};
 
 use super::invocation::parse_size;

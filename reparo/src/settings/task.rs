@@ -10,8 +10,8 @@ use binlog_restore::{
 };
 use binlog_sql_client::Destination;
 use binlog_task::Error;
-use binlog_task::bookkeeping::action_log::ActionsSettings;
 use binlog_task::output::text::Format;
+use binlog_task::state_tables::action_log::ActionsSettings;
 use binlog_types::Ts;
 use binlog_undo::UndoSettings;
 use toml::Value;

@@ -7,8 +7,8 @@ use binlog_formats::backup::DumpForm;
 use binlog_sql_client::MySqlDestination;
 use tokio_util::sync::CancellationToken;
 
-use crate::advice::inherited_flags::InheritedFlags;
 use crate::backup_to_load::BackupToLoad;
+use crate::hints::inherited_flags::InheritedFlags;
 use crate::output::masks::Masks;
 use crate::selection::changed_columns::ChangedColumns;
 use crate::selection::text_search::TextSearch;

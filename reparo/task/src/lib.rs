@@ -9,19 +9,19 @@
 //! the console build the settings from a [`request`].
 //!
 //! A task gets events from [`reading`], filters them with [`selection`], and prints rows through
-//! [`output`]. [`bookkeeping`] defines the shared downstream state tables, and [`advice`] builds
+//! [`output`]. [`state_tables`] defines the shared downstream state tables, and [`hints`] builds
 //! the commands that a report suggests.
 
-pub mod advice;
 pub mod backup_to_load;
-pub mod bookkeeping;
 mod context;
 pub mod error;
+pub mod hints;
 pub mod output;
 pub mod reading;
 pub mod request;
 pub mod selection;
 pub mod source_cluster;
+pub mod state_tables;
 
 pub use context::Context;
 pub use error::Error;

@@ -9,8 +9,8 @@ use binlog_sink::BEGIN_SQL;
 use binlog_sql_client::Session;
 use binlog_sql_client::names::mysql_table;
 use binlog_task::Error;
-use binlog_task::advice::flashback::full_name;
-use binlog_task::bookkeeping::own_tables::mark_statement;
+use binlog_task::hints::flashback::full_name;
+use binlog_task::state_tables::own_tables::mark_statement;
 use binlog_types::{CommitTs, JobId, TableId};
 
 use crate::journal::{JOURNAL, NEW_IDS};

@@ -10,8 +10,8 @@ use binlog_sink::BEGIN_SQL;
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::{OwnTable, literal};
 use binlog_task::Error;
-use binlog_task::bookkeeping::own_tables::{UNDO, mark_statement};
 use binlog_task::error::undo_ddl::DdlUndoError;
+use binlog_task::state_tables::own_tables::{UNDO, mark_statement};
 use binlog_types::{CommitTs, TableId};
 
 use super::server::{Server, failed, parse, text_rows, unreadable};

@@ -42,11 +42,11 @@ mod verdict;
 mod zone;
 
 use binlog_sql_client::Destination;
-use binlog_task::advice::loss::ttl_warning;
-use binlog_task::advice::missing_binlogs::without_allow_gaps;
-use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::error::undo_ddl::DdlUndoError;
+use binlog_task::hints::loss::ttl_warning;
+use binlog_task::hints::missing_binlogs::without_allow_gaps;
 use binlog_task::request::undo_options::UndoOptions;
+use binlog_task::state_tables::action_log::ActionLog;
 use binlog_task::{Context, Error};
 use binlog_undo::UndoSettings;
 

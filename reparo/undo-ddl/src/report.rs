@@ -3,7 +3,7 @@
 use std::fmt;
 
 use binlog_catalog::Ddl;
-use binlog_task::bookkeeping::action_log::ActionOutcome;
+use binlog_task::state_tables::action_log::ActionOutcome;
 use binlog_types::{Range, local_time};
 
 /// The result of [`undo_ddl`](crate::undo_ddl). It contains no row values.

@@ -12,9 +12,9 @@ use binlog_sql_client::{
     Destination, MAX_IDLE_SECONDS, MySqlDestination, Session, StatementOutcome,
 };
 use binlog_task::Error;
-use binlog_task::bookkeeping::own_tables::LOCK_TIMEOUT_SECONDS;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_task::source_cluster::is_source;
+use binlog_task::state_tables::own_tables::LOCK_TIMEOUT_SECONDS;
 use binlog_types::{ClusterId, CommitTs, server_message_without_values};
 
 /// Distinct from the restore lock, because the undo may itself run a restore.

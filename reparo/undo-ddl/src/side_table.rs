@@ -10,7 +10,7 @@ use binlog_catalog::internals::SCRATCH_PREFIX;
 use binlog_catalog::{Table, TableRef};
 use binlog_sql_client::names::{backtick, mysql_table};
 use binlog_task::Error;
-use binlog_task::advice::flashback::full_name;
+use binlog_task::hints::flashback::full_name;
 use binlog_types::CommitTs;
 
 use super::server::{Server, failed, parse, text_rows, unreadable};

@@ -36,9 +36,9 @@ mod sql;
 mod text_row;
 
 use binlog_catalog::internals::DDL_UNDO_PREFIX;
-use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::output::text;
 use binlog_task::request::undo_options::UndoOptions;
+use binlog_task::state_tables::action_log::ActionLog;
 use binlog_task::{Context, Error};
 use database::progress::nothing_changed;
 use database::{EarlierRun, UndoInDatabase};

@@ -3,8 +3,8 @@
 use binlog_catalog::{Event, TableFilter};
 use binlog_index::Lookup;
 use binlog_range::{CheckedRange, RangeSettings, ReadBytes, RowKey, Selection};
-use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::error::undo::UndoError;
+use binlog_task::hints::common_flags::CommonFlags;
 use binlog_task::reading::read_events::read_batches;
 use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::selection::transaction_id::TransactionId;

@@ -5,9 +5,9 @@ mod text;
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::{Ddl, SchemaChange, TableRef};
-use binlog_task::advice::common_flags::CommonFlags;
-use binlog_task::advice::loss::{LOST_COLUMNS, Loss};
-use binlog_task::advice::suggestions;
+use binlog_task::hints::common_flags::CommonFlags;
+use binlog_task::hints::loss::{LOST_COLUMNS, Loss};
+use binlog_task::hints::suggestions;
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::key_text;
 use binlog_task::reading::counts::RowCounts;

@@ -9,7 +9,7 @@
 //!
 //! The [`Saver`] runs one step at a time. `ddls` finds the DDLs in the pump's store, and `gc`
 //! protects their data in TiKV. `plan` chooses the columns and the snapshot timestamp, and `scan`
-//! reads the rows into `page`s. The [`CopyStore`] stores the pages, and `room` is the eviction
+//! reads the rows into `page`s. The [`CopyStore`] stores the pages, and `eviction` is the eviction
 //! policy.
 //!
 //! **Invariant:** pages are served only from a complete copy. A copy is complete only if, after its
@@ -18,12 +18,12 @@
 mod copy_store;
 mod ddls;
 mod error;
+mod eviction;
 #[cfg(test)]
 mod fuzz;
 mod gc;
 mod page;
 mod plan;
-mod room;
 mod saver;
 mod scan;
 #[cfg(test)]

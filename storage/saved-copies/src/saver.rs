@@ -18,9 +18,9 @@ use tokio::time::Instant;
 use crate::copy_store::{CopyStore, FORMAT, id_of};
 use crate::ddls::{self, DdlRecord, Finding};
 use crate::error::Error;
+use crate::eviction;
 use crate::gc::{GcHolds, age};
 use crate::plan::{self, JobPeriod};
-use crate::room;
 use crate::scan::{Scan, ScannedPage};
 use crate::tikv::Tikv;
 
@@ -392,7 +392,7 @@ impl<H: Host> Saver<H> {
             if self.evict(&why, now).await? {
                 continue;
             }
-            match room::unfinished_copy(&self.copies.list()) {
+            match eviction::unfinished_copy(&self.copies.list()) {
                 Some(other) if id_of(other) != id_of(copy) => {
                     give_up(&self.copies, other, &why, now)?
                 }
@@ -405,7 +405,7 @@ impl<H: Host> Saver<H> {
     /// Evicts one repeated copy. Returns false if no complete copy may be evicted.
     async fn evict(&self, why: &str, now: Ts) -> Result<bool, Error> {
         let all = self.copies.list();
-        let Some(copy) = room::repeated_copy(&all) else { return Ok(false) };
+        let Some(copy) = eviction::repeated_copy(&all) else { return Ok(false) };
         if self.host.is_held().await? {
             return Ok(false);
         }

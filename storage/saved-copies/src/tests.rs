@@ -146,7 +146,7 @@ fn a_nightly_truncate_goes_first_and_each_table_keeps_its_largest_copy() {
         (1..).zip(sizes).map(|(job, (name, bytes))| header(job, name, bytes, State::Complete));
     let mut copies = Vec::from_iter(complete.chain([header(8, "one", 100, State::Copying)]));
     let mut evicted = Vec::new();
-    while let Some(job) = room::repeated_copy(&copies).map(|copy| copy.job_id) {
+    while let Some(job) = eviction::repeated_copy(&copies).map(|copy| copy.job_id) {
         evicted.push(job);
         copies.retain(|copy| copy.job_id != job);
     }
@@ -154,7 +154,7 @@ fn a_nightly_truncate_goes_first_and_each_table_keeps_its_largest_copy() {
 
     for (job, subject, given_up) in [(9, "small", 8), (10, "log", 10)] {
         copies.push(header(job, subject, 1, State::Copying));
-        assert_eq!(room::unfinished_copy(&copies).unwrap().job_id, given_up);
+        assert_eq!(eviction::unfinished_copy(&copies).unwrap().job_id, given_up);
     }
 }
 
@@ -169,6 +169,6 @@ fn only_the_same_partition_is_a_repeat() {
         let subject = ddls::subject_of(job_type::DROP_TABLE_PARTITION, &lost);
         header(job, &subject, job as u64, State::Complete)
     });
-    assert_eq!(room::repeated_copy(&copies[..2]), None);
-    assert_eq!(room::repeated_copy(&copies), Some(&copies[1]));
+    assert_eq!(eviction::repeated_copy(&copies[..2]), None);
+    assert_eq!(eviction::repeated_copy(&copies), Some(&copies[1]));
 }

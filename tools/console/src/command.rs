@@ -5,7 +5,7 @@ use std::path::Path;
 use binlog_catalog::Event;
 use binlog_inspect::{Activity, ActivityLimits, Authorship, OwnUndos, SeenEvent};
 use binlog_range::{RangeFeed, RangeSettings, Source};
-use binlog_task::advice::shell::{Subcommand, shell_command};
+use binlog_task::hints::shell::{Subcommand, shell_command};
 use binlog_task::reading::summary::Summary;
 use binlog_task::request::settings::require_keys;
 use binlog_task::request::{Histogram, Request};

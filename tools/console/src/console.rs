@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use binlog_cli::without_password;
 use binlog_status_page::page::{Link, Page};
-use binlog_task::advice::common_flags::source_arguments;
+use binlog_task::hints::common_flags::source_arguments;
 use binlog_task::output::masks::Masks;
 use binlog_types::{ClockHandle, Ts};
 use maud::html;

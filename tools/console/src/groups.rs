@@ -3,7 +3,7 @@
 use binlog_anomaly::Undone;
 use binlog_inspect::{Activity, UpdateGroup};
 use binlog_status_page::page::{Tone, badge};
-use binlog_task::advice::common_flags::table_argument;
+use binlog_task::hints::common_flags::table_argument;
 use maud::{Markup, html};
 
 use crate::scope::{MAX_LINKED_TRANSACTIONS, Scope};

@@ -8,7 +8,7 @@ use axum::response::Response;
 use binlog_catalog::Event;
 use binlog_inspect::{SeenEvent, deletes_rows};
 use binlog_status_page::page::{Tone, badge};
-use binlog_task::advice::shell::Subcommand;
+use binlog_task::hints::shell::Subcommand;
 use maud::{Markup, html};
 
 use crate::changes::{self, Change};

@@ -282,7 +282,7 @@ mod tests {
     use std::ffi::OsString;
 
     use binlog_reparo::{Command, Task};
-    use binlog_task::advice::shell::{Subcommand, Target, shell_command};
+    use binlog_task::hints::shell::{Subcommand, Target, shell_command};
 
     use super::*;
     use crate::settings::Settings;

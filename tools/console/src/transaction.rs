@@ -9,7 +9,7 @@ use axum::response::Response;
 use binlog_catalog::Event;
 use binlog_inspect::SeenEvent;
 use binlog_status_page::page::Tone;
-use binlog_task::advice::shell::Subcommand;
+use binlog_task::hints::shell::Subcommand;
 use binlog_task::reading::counts::RowCounts;
 use binlog_types::RecordId;
 use maud::{Markup, html};

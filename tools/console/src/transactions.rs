@@ -10,7 +10,7 @@ use binlog_anomaly::Detector;
 use binlog_catalog::Event;
 use binlog_inspect::SeenEvent;
 use binlog_status_page::page::{Tone, badge};
-use binlog_task::advice::shell::Subcommand;
+use binlog_task::hints::shell::Subcommand;
 use binlog_task::reading::counts::RowCounts;
 use binlog_task::request::Histogram;
 use binlog_types::{CommitTs, Range, RecordId};

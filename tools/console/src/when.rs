@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_inspect::Activity;
-use binlog_task::advice::shell::Subcommand;
+use binlog_task::hints::shell::Subcommand;
 use binlog_task::request::Histogram;
 use binlog_types::{CommitTs, Range, Ts};
 use maud::{Markup, html};

@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::response::Response;
 use binlog_inspect::{BackupWindow, Window};
 use binlog_status_page::page::Tone;
-use binlog_task::advice::shell::Subcommand;
+use binlog_task::hints::shell::Subcommand;
 use binlog_types::{CommitTs, Range, SourceGap};
 use maud::{Markup, html};
 

@@ -8,14 +8,14 @@
 //! pumps agree, and `derive` fills in the tables that a job changed but does not describe.
 //! `early_jobs` and `enforced_indexes` track the intermediate steps of running DDLs. `reload`
 //! reconciles a stored history with TiKV, and `markers` looks up these corrections for consumers.
-//! `forget` garbage-collects old versions.
+//! `gc` garbage-collects old versions.
 
 mod compare;
 mod derive;
 mod early_jobs;
 mod enforced_indexes;
 mod existing_tables;
-mod forget;
+mod gc;
 pub(crate) mod imports;
 mod markers;
 pub(crate) mod reload;

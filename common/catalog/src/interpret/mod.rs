@@ -9,7 +9,7 @@
 //!
 //! Each record takes one of two paths:
 //!
-//! - Transactions go to `rows`, which calls `mutation` with a decoding plan from `plans`. `ahead`
+//! - Transactions go to `rows`, which calls `mutation` with a decoding plan from `plans`. `speculative`
 //!   does the same work on other threads. `large` and `payload` decode a transaction from a file.
 //! - DDLs go to `ddl_record`. `ddl` applies the job to the schema in `state`, and `session_names`
 //!   makes the DDL's text independent of its session.
@@ -18,7 +18,6 @@
 //! `partition_writes` handle rows that are written concurrently with a DDL. `reloads` applies the
 //! schema changes that have no DDL. `notices` collects the [`Remarks`], such as suspect tables.
 
-mod ahead;
 mod ddl;
 mod ddl_record;
 mod early_ddl;
@@ -39,6 +38,7 @@ mod reloads;
 mod remarks;
 mod rows;
 mod session_names;
+mod speculative;
 mod state;
 mod table_selection;
 mod undecodable;
@@ -51,9 +51,9 @@ use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 
 use crate::meta::Notice;
 use crate::{Chunk, Ddl, Error, Event, SchemaHistory, TableRef, Transaction};
-use ahead::DecodedAhead;
 use plans::Plans;
 use recent_writes::PartitionWrites;
+use speculative::DecodedAhead;
 use state::State;
 use table_selection::TableSelection;
 

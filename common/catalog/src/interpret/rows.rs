@@ -7,8 +7,8 @@ use binlog_types::{CommitTs, SchemaVersion, TableId};
 use bytes::Bytes;
 
 use super::Interpreter;
-use super::ahead::DecodedAhead;
 use super::mutation::{DecodedRows, InvalidRows, decode_rows};
+use super::speculative::DecodedAhead;
 use crate::meta::MAX_GLOBAL_ID;
 use crate::row::Plan;
 use crate::{ChangeKind, Error, RowChange, TableRef};

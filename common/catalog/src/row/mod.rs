@@ -5,7 +5,7 @@
 //! and deletes in row format 2 (first byte 0x80) are supported, too.
 //!
 //! `plan` maps the column IDs of one table version to the columns of another, and `decode` applies
-//! this plan to each row. Values take the fast path in `usual_form`, or else go through `convert`
+//! this plan to each row. Values take the fast path in `fast_path`, or else go through `convert`
 //! and `format2`. `partitioning` and `partition_loss` find the partition of a decoded row.
 //!
 //! `converter` turns TiKV's stored rows into binlog rows. `project` converts decoded rows to a
@@ -15,6 +15,7 @@ mod cast;
 mod convert;
 mod converter;
 mod decode;
+mod fast_path;
 mod format2;
 mod image;
 mod partition_loss;
@@ -23,7 +24,6 @@ mod plan;
 mod project;
 pub(crate) mod stored_rows;
 mod text;
-mod usual_form;
 
 pub(crate) use convert::{datum_of, value_of};
 pub(crate) use converter::stored_bytes;

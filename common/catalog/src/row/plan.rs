@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use super::fast_path::UsualForm;
 use super::text::{value_of_text, zero_value};
-use super::usual_form::UsualForm;
 use super::{PartitionLoss, Partitioning};
 use crate::codec::CodecError;
 use crate::{Column, Error, Table, Value};

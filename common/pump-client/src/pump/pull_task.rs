@@ -14,8 +14,8 @@ use tracing::Instrument as _;
 
 use crate::pump::budget::ByteBudget;
 use crate::pump::feed::{Feed, RecordFeed};
+use crate::pump::go_pump::{self, PumpOptions};
 use crate::pump::inbox::{Inbox, PanicGuard};
-use crate::pump::original_pump::{self, PumpOptions};
 use crate::pump::receiver::Receiver;
 use crate::reader_state::check_accepted;
 use crate::{Error, PumpClient};
@@ -173,7 +173,7 @@ impl PullTask {
         let hello = match client.hello().await {
             Ok(hello) => hello,
             Err(error) if error.is_unimplemented() => {
-                return original_pump::pull(&self.receiver, &self.options).await;
+                return go_pump::pull(&self.receiver, &self.options).await;
             }
             Err(error @ Error::WrongStore { .. }) => {
                 client.forget_store();

@@ -15,9 +15,9 @@ use super::findings::{Difference, Findings};
 use super::layout::{Field, RowLayout};
 use super::range::Sides;
 use crate::error::Error;
-use crate::pace::Pace;
 use crate::ranges::{AllRows, RawRow, Selection, Side, select_list};
 use crate::table_pair::TablePair;
+use crate::throttle::Pace;
 
 const BUCKETS: usize = 1 << 16;
 /// The second pass takes no further bucket once it has this many rows.

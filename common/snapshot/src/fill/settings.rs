@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 use binlog_sql_client::{Destination, MySqlDestination};
 use binlog_types::CommitTs;
 
-use crate::pace::Pace;
+use crate::throttle::Pace;
 
 /// The settings of a fill.
 #[derive(Clone, Debug)]

@@ -11,9 +11,9 @@ use binlog_types::{CommitTs, TableId, Ts};
 
 use super::Fill;
 use crate::error::Error;
-use crate::pace::Pace;
 use crate::reader::SnapshotReader;
 use crate::table_pair::TablePair;
+use crate::throttle::Pace;
 
 /// `numbers` has four lanes. In `texts`, equal values of `a` have different bytes.
 const TABLES: &str = "CREATE DATABASE d; USE d;

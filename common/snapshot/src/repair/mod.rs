@@ -1,16 +1,16 @@
 //! Row repair: makes a set of keys in a replica match the upstream, in a single transaction.
 //!
-//! `plan` reads both sides through `replica`, and adds the conflicting rows that `in_the_way`
+//! `plan` reads both sides through `replica`, and adds the conflicting rows that `unique_conflicts`
 //! finds. `replace` copies the old rows into `saved_rows`, and then modifies them. See
 //! `docs/design/repairing.md`.
 
 mod definition;
 mod error;
-mod in_the_way;
 mod plan;
 mod replace;
 mod replica;
 mod saved_rows;
+mod unique_conflicts;
 
 use binlog_catalog::Value;
 use binlog_sink::bulk::insert_rows;

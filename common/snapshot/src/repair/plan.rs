@@ -5,8 +5,8 @@ use std::slice;
 use binlog_catalog::{Row, Value, tp};
 
 use super::error::RepairError;
-use super::in_the_way;
 use super::replica::{Key, MAX_ROWS, Replica, Summaries, Summary};
+use super::unique_conflicts;
 use crate::ranges::Side;
 
 /// The most bytes that a repair writes, unless they are one row.
@@ -90,7 +90,7 @@ impl Plan {
         self.check_size()?;
         let lookup = replica.lookup();
         let values = lookup.values(source, &wrong).await?;
-        let conditions = in_the_way::conditions(replica, &values);
+        let conditions = unique_conflicts::conditions(replica, &values);
         self.values.extend(values);
         let in_the_way = replica.read_where(&conditions).await?;
         seen.extend(keys_of(in_the_way.values()));
@@ -133,7 +133,7 @@ impl Plan {
 
     fn values_of(&self, replica: &Replica, key: &Key) -> Result<Row, RepairError> {
         let offsets = replica.lookup().key;
-        let has_key = |row: &&Row| in_the_way::values_at(row, offsets).as_ref() == Some(key);
+        let has_key = |row: &&Row| unique_conflicts::values_at(row, offsets).as_ref() == Some(key);
         let row = self.values.iter().find(has_key).cloned();
         row.ok_or_else(|| RepairError::NeedsCopy("a row is not found by its key".to_owned()))
     }

@@ -5,9 +5,9 @@ use sqlparser::parser::Parser;
 use super::dialect::Level;
 use super::reader::Reader;
 use super::words;
+use crate::allowlist::AGGREGATES;
 use crate::charset::Charset;
 use crate::error::{SqlError, SqlResult};
-use crate::harmless::AGGREGATES;
 use crate::tree::{Aggregate, BinaryOp, CastType, Expr, Order};
 
 pub(super) fn call(name: &str, args: Vec<Expr>) -> Expr {

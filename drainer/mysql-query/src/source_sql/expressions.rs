@@ -4,8 +4,8 @@ use binlog_catalog::sql::backtick;
 use binlog_sql_client::literal::push_hex_digits;
 
 use super::queries::{Writer, clause};
+use crate::allowlist::is_harmless;
 use crate::error::{SqlError, SqlResult};
-use crate::harmless::is_harmless;
 use crate::tree::{Aggregate, CastType, Expr, Literal, UnaryOp, When};
 
 impl Writer<'_> {

@@ -10,8 +10,8 @@ use regex::Regex;
 
 use self::grammar::Generated;
 use super::{SourceTable, write};
+use crate::allowlist::{AGGREGATES, is_harmless};
 use crate::error::{SqlError, SqlResult};
-use crate::harmless::{AGGREGATES, is_harmless};
 use crate::parse::{self, Mode, Prepared};
 use crate::tree::{Expr, Literal, Statement, TableName};
 

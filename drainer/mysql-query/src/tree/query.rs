@@ -352,7 +352,7 @@ pub enum CastType {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Aggregate {
-    /// In lower case: one of [`crate::harmless::AGGREGATES`].
+    /// In lower case: one of [`crate::allowlist::AGGREGATES`].
     pub name: &'static str,
     pub distinct: bool,
     /// Empty for `COUNT(*)`.

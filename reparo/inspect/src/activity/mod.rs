@@ -26,7 +26,7 @@ mod undo_commands;
 mod tests;
 
 use binlog_range::CheckedRange;
-use binlog_task::advice::common_flags::CommonFlags;
+use binlog_task::hints::common_flags::CommonFlags;
 use binlog_task::reading::summary::Summary;
 use binlog_task::{Context, Error};
 use binlog_undo::Cascades;

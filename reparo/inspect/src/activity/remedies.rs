@@ -2,8 +2,8 @@
 
 use binlog_anomaly::{Accident, AccidentKind, Undone};
 use binlog_task::Context;
-use binlog_task::advice::common_flags::CommonFlags;
-use binlog_task::advice::suggestions;
+use binlog_task::hints::common_flags::CommonFlags;
+use binlog_task::hints::suggestions;
 use binlog_types::{CommitTs, RecordId, local_time};
 
 use super::accidents::{self, MAX_ACCIDENTS};

@@ -7,7 +7,7 @@ use binlog_anomaly::Accident;
 use binlog_anomaly::incidents::Incident;
 use binlog_catalog::TableFilter;
 use binlog_range::ReadBytes;
-use binlog_task::advice::common_flags::CommonFlags;
+use binlog_task::hints::common_flags::CommonFlags;
 use binlog_task::reading::counts::RowCounts;
 use binlog_task::reading::summary::Summary;
 use binlog_types::{CommitTs, RecordId, StartTs};

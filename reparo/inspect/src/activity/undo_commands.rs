@@ -4,9 +4,9 @@ use std::fmt::Display;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_anomaly::{Accident, AccidentKind};
-use binlog_task::advice::common_flags::CommonFlags;
-use binlog_task::advice::shell::{Subcommand, Target, shell_command};
-use binlog_task::advice::suggestions::{of_selection, of_transaction, restore, undo_ddl};
+use binlog_task::hints::common_flags::CommonFlags;
+use binlog_task::hints::shell::{Subcommand, Target, shell_command};
+use binlog_task::hints::suggestions::{of_selection, of_transaction, restore, undo_ddl};
 use binlog_task::request::Request;
 use binlog_task::selection::changed_columns::ChangedColumns;
 use binlog_task::selection::transaction_id::TransactionId;
@@ -75,7 +75,7 @@ pub(super) fn undo_target(common: &CommonFlags, name: impl Display) -> Target {
 #[cfg(test)]
 mod tests {
     use binlog_anomaly::Undone;
-    use binlog_task::advice::inherited_flags::InheritedFlag;
+    use binlog_task::hints::inherited_flags::InheritedFlag;
     use binlog_types::StartTs;
 
     use super::*;

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use binlog_catalog::{ChangeKind, Chunk, Event, RowChange, Transaction};
 use binlog_net_changes::{Image, MemoryLimits, NetChange, NetChangeBuilder, TableVersions};
 use binlog_range::{CheckedRange, RangeSettings};
-use binlog_task::advice::loss::Loss;
+use binlog_task::hints::loss::Loss;
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::{change_text, values_text};
 use binlog_task::output::text::Format;

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 
 use binlog_formats::backup::{Backup, BackupFiles, BackupKind, find_backups};
 use binlog_range::{RangeFeed, RangeSettings, UnreachablePump};
-use binlog_task::advice::common_flags::CommonFlags;
+use binlog_task::hints::common_flags::CommonFlags;
 use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, Range, Ts};
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use binlog_formats::backup::Backup;
 use binlog_range::Holding;
-use binlog_task::advice::common_flags::CommonFlags;
-use binlog_task::advice::suggestions;
+use binlog_task::hints::common_flags::CommonFlags;
+use binlog_task::hints::suggestions;
 use binlog_types::{CommitTs, Range, local_time, utc};
 use serde_json::{Value, json};
 

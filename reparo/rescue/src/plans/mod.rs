@@ -16,7 +16,7 @@ use binlog_anomaly::incidents::{Incident, RESCUE_PREFIX, RescueState};
 use binlog_catalog::internals::DDL_UNDO_PREFIX;
 use binlog_row_history::Plan;
 use binlog_sql_client::{Session, literal};
-use binlog_task::bookkeeping::own_tables::mark_statement;
+use binlog_task::state_tables::own_tables::mark_statement;
 use binlog_types::{CommitTs, Range, RecordId, StartTs};
 
 use self::tables::{PLANS, TRANSACTIONS};

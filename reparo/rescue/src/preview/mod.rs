@@ -12,7 +12,7 @@ use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_cli::text::{TEXT_WIDTH, counted, height, truncated};
 use binlog_inspect::incidents::{details, statement_of};
 use binlog_task::Context;
-use binlog_task::advice::loss::ttl_warning;
+use binlog_task::hints::loss::ttl_warning;
 use binlog_task::output::masks::Masks;
 use binlog_txn_correlation::Group;
 use binlog_undo_ddl::OldRowCount;

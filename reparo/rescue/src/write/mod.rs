@@ -25,8 +25,8 @@ use binlog_row_history::Target;
 use binlog_sql_client::Destination;
 use binlog_sql_client::definitions::ForeignKey;
 use binlog_task::Context;
-use binlog_task::advice::common_flags::CommonFlags;
-use binlog_task::bookkeeping::action_log::ActionLog;
+use binlog_task::hints::common_flags::CommonFlags;
+use binlog_task::state_tables::action_log::ActionLog;
 
 use self::ddls::DdlUndos;
 use self::rows::{Rows, Writer};

@@ -9,9 +9,9 @@ use binlog_catalog::{
 };
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
 use binlog_sink::{Checkpoint, FileDestination, Sink};
-use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::output::text::Format;
 use binlog_task::reading::summary::Summary;
+use binlog_task::state_tables::action_log::ActionLog;
 use binlog_task::{Context, Error};
 use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause, SchemaVersion, StartTs, TableId, Ts};
 

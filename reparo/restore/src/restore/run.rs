@@ -3,10 +3,10 @@
 use binlog_catalog::Event;
 use binlog_pump_client::EventBatch;
 use binlog_range::{CheckedRange, RangeReader};
-use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::reading::counts::Counts;
 use binlog_task::reading::progress_bar::ProgressBar;
 use binlog_task::reading::summary::Summary;
+use binlog_task::state_tables::action_log::ActionLog;
 use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, Range};
 use tokio::time::Instant;

@@ -2,8 +2,8 @@
 
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
 use binlog_task::Context;
-use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::output::text::Format;
+use binlog_task::state_tables::action_log::ActionLog;
 use binlog_types::{Gap, SourceGap};
 
 use super::run::restore;

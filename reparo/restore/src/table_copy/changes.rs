@@ -12,7 +12,7 @@ use binlog_pump_client::EventBatch;
 use binlog_range::{Bounds, CheckedRange, RangeSettings, Renames, RequiredNames};
 use binlog_sink::Doubts;
 use binlog_snapshot::SnapshotReader;
-use binlog_task::advice::flashback;
+use binlog_task::hints::flashback;
 use binlog_task::output::masks::Masks;
 use binlog_task::reading::counts::RowCounts;
 use binlog_task::reading::read_events::{read_batches, track_doubts};

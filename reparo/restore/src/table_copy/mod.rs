@@ -24,8 +24,8 @@ use binlog_snapshot::{
     CopyTarget, CopyWriter, KeptVersions, RevertedRow, SnapshotReader, SourceTable, TableSize,
     check_schema, copy_names, read_before_drops,
 };
-use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::output::masks::Masks;
+use binlog_task::state_tables::action_log::ActionLog;
 use binlog_task::{Context, Error};
 use binlog_types::{ByteSize, CommitTs, Range, local_time};
 use changes::LaterChanges;

@@ -20,11 +20,11 @@ use fixedbitset::FixedBitSet;
 
 use self::claims::{Claims, Tie, unenforced_id};
 use self::graph::{Blocker, Graph};
-use crate::alone::{assign, for_each_target};
 use crate::equality::is_named;
 use crate::facts::Facts;
 use crate::history::lineage::Lineage;
 use crate::labels::LabelledChanges;
+use crate::replay::{assign, for_each_target};
 use crate::target::{Fate, Obstacle, Removal, Target, is_as_wanted};
 
 /// At most this many blocking rows are reported with their keys.

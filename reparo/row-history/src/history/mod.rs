@@ -1,7 +1,7 @@
 //! Collects the row changes and DDLs since the first mistake.
 //!
 //! Row images can only be compared once they are converted to their table's final columns, which
-//! are unknown until the whole history has been read. The changes that pass the `sieve` are
+//! are unknown until the whole history has been read. The changes that pass the `relevance_filter` are
 //! therefore buffered in the `spool`. Meanwhile, `lineage` tracks the tables across DDLs,
 //! `old_rows` collects the rows that DDLs removed, and `backfills` and `shifts` analyze whole
 //! transactions. `forecast` simulates what a DDL undo has yet to write.
@@ -10,8 +10,8 @@ pub(crate) mod backfills;
 mod forecast;
 pub(crate) mod lineage;
 pub(crate) mod old_rows;
+mod relevance_filter;
 mod shifts;
-mod sieve;
 pub(crate) mod spool;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -29,8 +29,8 @@ use binlog_undo_ddl::DDL_UNDO_COPYING;
 use self::backfills::Backfills;
 use self::lineage::{Lineages, Split};
 use self::old_rows::{OldRows, Writer};
+use self::relevance_filter::Sieve;
 use self::shifts::Shifts;
-use self::sieve::Sieve;
 use self::spool::{Author, Origin, Spool};
 use crate::facts::{Facts, PlanSet};
 use crate::plan::Run;

@@ -1,6 +1,6 @@
 //! Per-row replay: computes each row's target in isolation, by skipping the mistakes and the writes
 //! of rescues and applying all other changes. Cross-row constraints are checked afterward, in
-//! `together`.
+//! `constraints`.
 //!
 //! `keyed` tracks the successive rows under one key, and `life` tracks the columns of each row,
 //! using `counter` for delta arithmetic. `actions` replays referential actions on a child row, and

@@ -7,10 +7,10 @@ use binlog_cli::{pd_addresses, shell_word, tls_files, without_password};
 use binlog_range::{RangeSettings, RunningPumps, Source};
 use binlog_sql_client::MySqlDestination;
 
-use crate::advice::flashback::split_name;
-use crate::advice::inherited_flags::InheritedFlag;
 use crate::backup_to_load::BackupToLoad;
 use crate::context::Context;
+use crate::hints::flashback::split_name;
+use crate::hints::inherited_flags::InheritedFlag;
 use crate::request::tables::TableRequest;
 
 /// The placeholder for the database URL in a suggested command, if the user has given none.

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use binlog_cli::shell_word;
 use binlog_types::CommitTs;
 
-use crate::advice::common_flags::{CommonFlags, FlagOrder, UNKNOWN_SERVER};
+use crate::hints::common_flags::{CommonFlags, FlagOrder, UNKNOWN_SERVER};
 use crate::request::undo_options::AppZone;
 use crate::request::{Histogram, Request};
 

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use binlog_types::CommitTs;
 
-use crate::advice::common_flags::{CommonFlags, UNKNOWN_SERVER, table_argument};
-use crate::advice::shell::{Subcommand, Target, shell_command};
+use crate::hints::common_flags::{CommonFlags, UNKNOWN_SERVER, table_argument};
+use crate::hints::shell::{Subcommand, Target, shell_command};
 use crate::request::Request;
 use crate::selection::transaction_id::TransactionId;
 

@@ -7,8 +7,8 @@ use binlog_range::CheckedRange;
 use binlog_sink::Doubts;
 use binlog_types::{CommitTs, Doubt, DoubtCause, Range, SourceGap, local_time};
 
-use crate::bookkeeping::own_tables::without_backslashes;
 use crate::reading::counts::Counts;
+use crate::state_tables::own_tables::without_backslashes;
 
 /// What a command has read of a range.
 #[derive(Clone, Debug, Default)]

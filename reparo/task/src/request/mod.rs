@@ -1,7 +1,7 @@
 //! A user's request, whether it comes from reparo's flags or from a console page.
 //!
 //! `settings` combines a request and a binlog source into the settings of a task, and `tables`
-//! builds its table filter. [`shell_command`](crate::advice::shell::shell_command) formats the same
+//! builds its table filter. [`shell_command`](crate::hints::shell::shell_command) formats the same
 //! request as a shell command.
 
 pub mod settings;

@@ -8,10 +8,10 @@ use binlog_sql_client::{Destination, Session};
 use binlog_types::{ActionEntry, ActionResult, ClockHandle, Range, SystemClock, Ts};
 use serde_json::{Value, json};
 
-use crate::bookkeeping::own_tables::ACTIONS;
-use crate::bookkeeping::time_base::TimeBase;
 use crate::error::Error;
 use crate::error::undo::UndoError;
+use crate::state_tables::own_tables::ACTIONS;
+use crate::state_tables::time_base::TimeBase;
 
 /// The timeout for writing one entry.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);

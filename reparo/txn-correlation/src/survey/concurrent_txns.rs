@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use binlog_anomaly::incidents::Verb;
 
 use super::bystanders::{has, mark_of};
+use super::causality::Habits;
 use super::evidence::{Finding, Weight};
-use super::habits::Habits;
-use super::odd_ones::{RARITY, prevailing};
+use super::outliers::{RARITY, prevailing};
 use super::period::Period;
 use super::ties::{Standing, Ties};
 use crate::group::Reason;

@@ -2,20 +2,20 @@
 //!
 //! In each round, `ties` links the open (ungrouped) transactions to the mistake's newest members,
 //! and `evidence` weighs their `classes` by the `rates` around the `period`. The strongest findings
-//! become members. `odd_ones` and `bystanders` split outliers off the selected groups, and
-//! `strangers` off the others. `habits` infers causality, and `new_tables` bounds the usable
+//! become members. `outliers` and `bystanders` split outliers off the selected groups, and
+//! `concurrent_txns` off the others. `causality` infers causality, and `new_tables` bounds the usable
 //! history. Finally, `proposals` decides which groups have enough evidence for a proposed answer.
 
 mod bystanders;
+mod causality;
 mod classes;
+mod concurrent_txns;
 mod evidence;
-mod habits;
 mod new_tables;
-mod odd_ones;
+mod outliers;
 mod period;
 mod proposals;
 mod rates;
-mod strangers;
 mod ties;
 
 use std::cmp::Reverse;
@@ -24,14 +24,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use binlog_anomaly::incidents::Incident;
 use binlog_types::{CommitTs, Range, RecordId, Ts};
 
+use self::causality::Habits;
 use self::classes::Shapes;
+use self::concurrent_txns::Strangers;
 use self::evidence::{Finding, Weight};
-use self::habits::Habits;
 pub use self::period::REACH_MILLIS;
 use self::period::{MIN_MARGIN_MILLIS, Period, median_pause, slack_of};
 use self::proposals::Proposer;
 use self::rates::MIN_BURST;
-use self::strangers::Strangers;
 use self::ties::{Standing, Ties, common_values};
 use crate::group::{Basis, Group, Label, Reason, digest};
 use crate::timeline::{EntryId, Timeline, millis};
@@ -293,7 +293,7 @@ impl<'a> Growth<'a> {
         for entry in entries {
             for alike in self.entries_of(&entry.run.records).values() {
                 let first = findings.len();
-                findings.extend(odd_ones::split(self.timeline, alike));
+                findings.extend(outliers::split(self.timeline, alike));
                 self.close(alike);
                 if may_have_bystanders && findings[first].entries.len() > 1 {
                     findings[first].usual = self.strangers().repetitions(alike, 1) as f64;

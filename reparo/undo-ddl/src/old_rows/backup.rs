@@ -16,9 +16,9 @@ use binlog_sql_client::names::backtick;
 use binlog_sql_client::{Destination, definitions};
 use binlog_task::Error;
 use binlog_task::backup_to_load::BackupToLoad;
-use binlog_task::bookkeeping::action_log::ActionLog;
-use binlog_task::bookkeeping::own_tables::without_backslashes;
 use binlog_task::error::undo_ddl::DdlUndoError;
+use binlog_task::state_tables::action_log::ActionLog;
+use binlog_task::state_tables::own_tables::without_backslashes;
 use binlog_types::{CommitTs, Range, local_time};
 
 use super::creation::{self, Creation};

@@ -4,7 +4,7 @@ use binlog_catalog::internals::SqlName as _;
 use binlog_sql_client::definitions::{self, ForeignKey, Reference};
 use binlog_sql_client::names::{backtick, mysql_table};
 use binlog_task::Error;
-use binlog_task::advice::flashback::full_name;
+use binlog_task::hints::flashback::full_name;
 
 use crate::run::{Run, TableUndo};
 

@@ -8,7 +8,7 @@ use binlog_catalog::internals::{
 };
 use binlog_range::CheckedRange;
 use binlog_task::Error;
-use binlog_task::advice::flashback::full_name;
+use binlog_task::hints::flashback::full_name;
 use binlog_types::{CommitTs, Range};
 
 /// The foreign keys with CASCADE or SET NULL in a range.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_task::advice::flashback::full_name;
+use binlog_task::hints::flashback::full_name;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_types::RecordId;
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use binlog_range::RangeSettings;
 use binlog_sql_client::Destination;
-use binlog_task::advice::common_flags::CommonFlags;
+use binlog_task::hints::common_flags::CommonFlags;
 use binlog_task::{Context, Error};
 use parking_lot::Mutex;
 

@@ -19,7 +19,7 @@ use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::Session;
 use binlog_task::Context;
-use binlog_task::bookkeeping::own_tables::UNDO;
+use binlog_task::state_tables::own_tables::UNDO;
 use binlog_testkit::{Comparison, Mariadb, SqlServer, assert_same, fixtures};
 use binlog_types::{SchemaVersion, TableId};
 use tokio::time::sleep;

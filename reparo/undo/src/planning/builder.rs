@@ -3,7 +3,7 @@
 use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, Transaction};
 use binlog_net_changes::{ChangeLabel, MemoryLimits, NetChangeBuilder, RowHistories};
 use binlog_task::Error;
-use binlog_task::advice::loss::Loss;
+use binlog_task::hints::loss::Loss;
 use binlog_task::output::masks::Masks;
 use binlog_task::reading::uncertain_tables::UncertainTables;
 use binlog_types::{CommitTs, Doubt, RecordId, StartTs};
@@ -198,7 +198,7 @@ impl UndoBuilder {
                 && tables.is_empty()
                 && self.selector.filter.needs_database(&database.name)
             {
-                let table = binlog_task::advice::flashback::full_name(&database.name, "*");
+                let table = binlog_task::hints::flashback::full_name(&database.name, "*");
                 let cause = "was dropped with its database";
                 self.report.losses.push(Loss { table, cause, commit_ts: ddl.commit_ts });
             }

@@ -6,7 +6,7 @@ use binlog_catalog::{Row, TableRef};
 use binlog_net_changes::{MemoryLimits, NetChange};
 use binlog_sink::zoned_columns;
 use binlog_task::Error;
-use binlog_task::advice::loss::ttl_warning;
+use binlog_task::hints::loss::ttl_warning;
 use binlog_task::request::undo_options::AppZone;
 use binlog_types::TableId;
 

@@ -24,8 +24,8 @@ use binlog_catalog::{
     Ddl, Index, Row, RowChange, SchemaChange, Table, TableFilter, TableRef, Transaction,
 };
 use binlog_net_changes::{HistoryEntry, Image, KeyedChange, RowHistories, TableVersions};
-use binlog_task::advice::flashback::full_name;
-use binlog_task::advice::loss::{LOST_COLUMNS, Loss};
+use binlog_task::hints::flashback::full_name;
+use binlog_task::hints::loss::{LOST_COLUMNS, Loss};
 use binlog_types::{CommitTs, TableId, local_time};
 
 use self::followed_table::{DdlSupport, FollowedTable};

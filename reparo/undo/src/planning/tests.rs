@@ -9,9 +9,9 @@ use binlog_catalog::{
 };
 use binlog_net_changes::MemoryLimits;
 use binlog_snapshot::SCHEMA;
-use binlog_task::bookkeeping::own_tables::UNDO;
 use binlog_task::output::masks::Masks;
 use binlog_task::selection::transaction_id::TransactionId;
+use binlog_task::state_tables::own_tables::UNDO;
 use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs, TableId};
 
 use super::builder::UndoBuilder;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use binlog_task::advice::loss::Loss;
+use binlog_task::hints::loss::Loss;
 use binlog_task::reading::counts::RowCounts;
 use binlog_types::{CommitTs, local_time};
 

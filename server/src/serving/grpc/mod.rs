@@ -4,7 +4,7 @@
 //! `pump` handles `WriteBinlog`: `mapping` decodes the binlog, and `malformed` explains decoding
 //! errors. `pull` handles `PullBinlogs`. `store` implements our own services, with the streams in
 //! `scan` and `schema`; `tables` filters a scan. The streams read from disk through `reader`, and
-//! `rest` throttles them in favor of writes. `status` builds the gRPC errors. Uncompressed writes
+//! `scan_throttle` throttles them in favor of writes. `status` builds the gRPC errors. Uncompressed writes
 //! reach `pump` through the fast path in `plain_write`.
 
 mod malformed;
@@ -13,9 +13,9 @@ mod plain_write;
 mod pull;
 mod pump;
 mod reader;
-mod rest;
 mod saved;
 mod scan;
+mod scan_throttle;
 pub(crate) mod schema;
 mod status;
 mod store;

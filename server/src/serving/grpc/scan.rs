@@ -15,7 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
 use super::reader::{self, ReadError, run_blocking};
-use super::rest::BatchMeter;
+use super::scan_throttle::BatchMeter;
 use super::status;
 use super::tables::TableMatcher;
 use crate::context::{CountedPuller, SharedContext};

@@ -3,7 +3,7 @@
 //!
 //! [`Coverage`] keeps one `subscription` for each region. `pieces` tracks which of the wanted keys
 //! have a subscription, `tally` keeps the lowest resolved timestamp of the subscriptions, and
-//! `pause` computes the backoff after a failure.
+//! `backoff` computes the backoff after a failure.
 //!
 //! **Invariant:** every wanted key belongs to a subscription, or waits for one. Subscriptions and
 //! waiting keys each have a resolved timestamp, and the capture uses the lowest. So the capture
@@ -12,7 +12,7 @@
 //! A region that splits, merges or moves ends its subscription. Its keys then wait until PD has
 //! named their region. The next subscription starts at the resolved timestamp of the last one.
 
-mod pause;
+mod backoff;
 mod pieces;
 mod subscription;
 mod tally;
@@ -26,7 +26,7 @@ use std::time::Duration;
 use binlog_proto::metapb::RegionEpoch;
 use binlog_types::{CommitTs, StartTs, Ts};
 
-use self::pause::retry_pause;
+use self::backoff::retry_pause;
 use self::pieces::{Pieces, Waiting};
 pub use self::subscription::Region;
 use self::subscription::{LockCheck, State, Subscription};

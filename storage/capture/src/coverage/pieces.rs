@@ -10,7 +10,7 @@ use std::time::Duration;
 use binlog_types::CommitTs;
 use bytes::Bytes;
 
-use super::pause::retry_pause;
+use super::backoff::retry_pause;
 use crate::key_range::KeyRange;
 
 #[derive(Debug, Default)]

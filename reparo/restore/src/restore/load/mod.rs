@@ -15,8 +15,8 @@ use binlog_range::CheckedRange;
 use binlog_sink::Doubts;
 use binlog_snapshot::{Load, LoadTable};
 use binlog_sql_client::Destination;
-use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::reading::summary::Summary;
+use binlog_task::state_tables::action_log::ActionLog;
 use binlog_task::{Context, Error};
 use binlog_types::Range;
 

@@ -10,7 +10,7 @@ use binlog_snapshot::{LoadTable, SelectedBackup};
 use binlog_sql_client::{Destination, Session};
 use binlog_task::Error;
 use binlog_task::backup_to_load::BackupToLoad;
-use binlog_task::bookkeeping::own_tables::without_backslashes;
+use binlog_task::state_tables::own_tables::without_backslashes;
 use binlog_types::ByteSize;
 
 use super::br;

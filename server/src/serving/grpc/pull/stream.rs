@@ -18,7 +18,7 @@ use super::frames::MessageEncoder;
 use super::joiner::Joiner;
 use crate::context::SharedContext;
 use crate::serving::grpc::reader::{self, RangeReader, ReadError};
-use crate::serving::grpc::rest::BatchMeter;
+use crate::serving::grpc::scan_throttle::BatchMeter;
 use crate::serving::grpc::status;
 use crate::settings::config::PurgedPull;
 
