@@ -30,6 +30,8 @@ use crate::settings::checked::Settings;
 pub(crate) struct KnownImports {
     /// Imports that ended at or before this position are ignored.
     pub(crate) after: CommitTs,
+    /// Whether `after` has been set. Nothing is read before that.
+    pub(crate) is_watched: bool,
     pub(crate) imports: BTreeMap<ImportTask, Import>,
 }
 

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_cli::tls::Handshake;
-use binlog_cli::{HostPort, hostname};
+use binlog_cli::{HostPort, Supervisor, hostname};
 use binlog_cluster::{Action, NodeState};
 use binlog_fs::DirLock;
 use binlog_types::{NodeId, SystemClock};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::{JoinError, JoinHandle};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -22,7 +21,7 @@ use crate::metrics::Metrics;
 use crate::reader_state::ReaderStateFile;
 use crate::replication::apply::Applier;
 use crate::replication::opening::{OpenSink, open_sink};
-use crate::replication::{fetch, halt};
+use crate::replication::{fetch, halt, imports};
 use crate::serving::{listener, report};
 use crate::settings::checked::Settings;
 use crate::settings::destination::Output;
@@ -39,18 +38,22 @@ const APPLY_GRACE: Duration = Duration::from_secs(20);
 /// How long a stopping drainer waits for the registry, and for in-flight requests.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+// The tasks that the shutdown stops in a particular order.
+const FETCH: &str = "fetch";
+const APPLY: &str = "apply";
+const UPKEEP: &str = "upkeep";
+const HEARTBEAT: &str = "heartbeat";
+const ACTION_LOG: &str = "action log";
+const DISCOVERY: &str = "pump discovery";
+const NAME_LEASE: &str = "name lease";
+const SERVE: &str = "serve";
+
 /// A running drainer. Dropping it without [`Drainer::run_until`] has the effect of a crash.
 #[derive(Debug)]
 pub struct Drainer {
     context: Arc<Context>,
     addr: SocketAddr,
-    fetching: TaskHandle,
-    applying: TaskHandle,
-    heartbeat: TaskHandle,
-    serving: TaskHandle,
-    upkeep: TaskHandle,
-    discovery: JoinHandle<()>,
-    action_log: JoinHandle<()>,
+    tasks: Supervisor<Error>,
     stop_serving: CancellationToken,
     claims: Claims,
 }
@@ -58,10 +61,8 @@ pub struct Drainer {
 /// The locks that keep other processes from doing the same work.
 #[derive(Debug)]
 struct Claims {
-    /// Renews the lease on the drainer's name.
-    name_renewal: TaskHandle,
     /// Canceled once the drainer has stopped writing, after which another process may take the
-    /// lease.
+    /// lease on its name.
     release_name: CancellationToken,
     /// Held until the drainer has stopped.
     _directories: Vec<DirLock>,
@@ -73,8 +74,6 @@ pub(crate) enum StopCause {
     Request,
     Failure,
 }
-
-type TaskHandle = JoinHandle<Result<(), Error>>;
 
 impl Drainer {
     /// Starts a drainer. When this returns, the drainer is registered, and replicates or waits for
@@ -134,15 +133,16 @@ impl Drainer {
             .await
             .map_err(Error::cluster("take this node's name"))?;
         let release_name = CancellationToken::new();
-        let name_renewal = tokio::spawn(registrar::hold_name(release_name.clone(), lease));
-        let claims = Claims { name_renewal, release_name, _directories: directories };
+        let mut tasks = Supervisor::new(Error::TaskPanicked);
+        tasks.spawn_fallible(NAME_LEASE, registrar::hold_name(release_name.clone(), lease));
+        let claims = Claims { release_name, _directories: directories };
         // Read the checkpoint only after acquiring the name lease. Until then, another drainer with
         // this node ID may change it.
         let opened = match open_sink(&context).await {
             Ok(opened) => opened,
             Err(error) => {
                 claims.release_name.cancel();
-                let _ = timeout(CLOSE_TIMEOUT, claims.name_renewal).await;
+                tasks.join(NAME_LEASE, CLOSE_TIMEOUT).await;
                 return Err(error);
             }
         };
@@ -154,80 +154,57 @@ impl Drainer {
             checkpoint = ?opened.checkpoint,
             "drainer starts"
         );
+        let stop_serving = CancellationToken::new();
+        let mut drainer = Drainer { context, addr, tasks, stop_serving, claims };
         if let Some((listener, server)) = mysql_server {
-            tokio::spawn(
-                context
-                    .stop
-                    .clone()
-                    .run_until_cancelled_owned(binlog_mysql_server::run(server, listener)),
-            );
+            drainer.spawn_until_stop("MySQL port", binlog_mysql_server::run(server, listener));
         }
-        let listener = listener::Listener { listener, handshake };
-        Ok(Self::spawn(context, addr, listener, requests, opened, claims))
+        drainer.spawn_tasks(listener::Listener { listener, handshake }, requests, opened);
+        Ok(drainer)
     }
 
-    fn spawn(
-        context: Arc<Context>,
-        addr: SocketAddr,
+    /// Starts a task that is dropped as soon as the shutdown begins.
+    fn spawn_until_stop(
+        &mut self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let task = self.context.stop.clone().run_until_cancelled_owned(Box::pin(task));
+        self.tasks.spawn(name, async { _ = task.await });
+    }
+
+    fn spawn_tasks(
+        &mut self,
         listener: listener::Listener,
         requests: Requests,
         OpenSink { sink, checkpoint, relay, upkeep }: OpenSink,
-        claims: Claims,
-    ) -> Self {
+    ) {
+        let shared = Arc::clone(&self.context);
+        let context = || Arc::clone(&shared);
+        self.spawn_until_stop("imports", imports::keep_refreshing(context()));
+        let Drainer { tasks, stop_serving, .. } = self;
+        if let Some((address, interval)) = shared.settings.metrics_push.clone() {
+            let push = push_metrics(context(), address, interval, stop_serving.clone());
+            tasks.spawn("metrics push", push);
+        }
+        tasks.spawn("report", report::run(context()));
+        tasks.spawn_fallible(SERVE, listener::run(context(), listener, stop_serving.clone()));
+
         let (members, new_members) = mpsc::channel(1);
         let (batches, fetched_batches) = mpsc::channel(MAX_QUEUED_BATCHES);
         let (start_sender, start_receiver) = mpsc::channel(1);
-        let stop_serving = CancellationToken::new();
-        if let Some((address, interval)) = context.settings.metrics_push.clone() {
-            let context = Arc::clone(&context);
-            let stop = stop_serving.clone();
-            tokio::spawn(async move {
-                let gather_context = Arc::clone(&context);
-                let gather = move || report::metrics_text(&gather_context);
-                let push = binlog_cli::push_metrics(
-                    &address,
-                    context.node.id().as_str(),
-                    interval,
-                    gather,
-                );
-                stop.run_until_cancelled(push).await;
-            });
-        }
-        tokio::spawn(report::run(Arc::clone(&context)));
-        let applier = Applier::new(Arc::clone(&context), sink, relay, checkpoint, start_receiver);
-        let applying = applier.run(fetched_batches, requests.pauses, STOP_SUBMIT_TIMEOUT);
         let (halts, stream_halt) = oneshot::channel();
-        Drainer {
-            addr,
-            serving: tokio::spawn(listener::run(
-                Arc::clone(&context),
-                listener,
-                stop_serving.clone(),
-            )),
-            discovery: tokio::spawn(pump_discovery::run(
-                Arc::clone(&context),
-                requests.discovery,
-                members,
-            )),
-            fetching: tokio::spawn(fetch::run(
-                Arc::clone(&context),
-                checkpoint,
-                new_members,
-                start_sender,
-                batches,
-                halts,
-            )),
-            applying: tokio::spawn(halt::after(Arc::clone(&context), applying, stream_halt)),
-            upkeep: match upkeep {
-                Some(upkeep) => tokio::spawn(async { Ok(upkeep.run().await?) }),
-                None => tokio::spawn(std::future::pending()),
-            },
-            heartbeat: tokio::spawn(registrar::heartbeat(Arc::clone(&context))),
-            action_log: tokio::spawn(action_log::run(Arc::clone(&context))),
-            context,
-            stop_serving,
-            claims,
+        tasks.spawn(DISCOVERY, pump_discovery::run(context(), requests.discovery, members));
+        let fetching = fetch::run(context(), checkpoint, new_members, start_sender, batches, halts);
+        tasks.spawn_fallible(FETCH, fetching);
+        let applier = Applier::new(context(), sink, relay, checkpoint, start_receiver);
+        let applying = applier.run(fetched_batches, requests.pauses, STOP_SUBMIT_TIMEOUT);
+        tasks.spawn_fallible(APPLY, halt::after(context(), applying, stream_halt));
+        if let Some(upkeep) = upkeep {
+            tasks.spawn_fallible(UPKEEP, async { Ok(upkeep.run().await?) });
         }
+        tasks.spawn_fallible(HEARTBEAT, registrar::heartbeat(context()));
+        tasks.spawn(ACTION_LOG, action_log::run(context()));
     }
 
     /// The address on which the drainer listens.
@@ -270,39 +247,23 @@ impl Drainer {
         shutdown: impl Future<Output = ()>,
     ) -> (Result<(), Error>, StopCause) {
         let mut state_changes = self.context.node.state_changes();
-        let mut failure = None;
-        let mut cause = StopCause::Failure;
-        let mut fetching_ended = false;
-        let mut applying_ended = false;
         let is_stopping =
             |state: &NodeState| matches!(state, NodeState::Pausing | NodeState::Closing);
-        tokio::select! {
+        let failed_task = tokio::select! {
             () = shutdown => {
-                cause = StopCause::Request;
                 let _ = self.context.node.request(Action::Pause);
+                None
             }
-            _ = state_changes.wait_for(is_stopping) => cause = StopCause::Request,
-            end = &mut self.fetching => {
-                fetching_ended = true;
-                failure = task_error("fetch", end);
-            }
-            end = &mut self.applying => {
-                applying_ended = true;
-                failure = task_error("apply", end);
-            }
-            end = &mut self.heartbeat => failure = task_error("heartbeat", end),
-            end = &mut self.upkeep => failure = task_error("upkeep", end),
-            end = &mut self.serving => failure = task_error("serve", end),
-            end = &mut self.claims.name_renewal => {
-                // Another drainer may now be writing to the downstream, so stop immediately, as in
-                // a crash, without any further writes.
-                let error =
-                    task_error("name lease", end).unwrap_or(Error::TaskPanicked("name lease"));
-                tracing::error!(%error, "the drainer stops at once");
-                return (Err(error), StopCause::Failure);
-            }
+            _ = state_changes.wait_for(is_stopping) => None,
+            task = self.tasks.wait_for_failure() => Some(task),
+        };
+        if failed_task == Some(NAME_LEASE) {
+            // Another drainer may now be writing to the downstream, so stop immediately, as in a
+            // crash, without any further writes.
+            let stops = |error: &Error| tracing::error!(%error, "the drainer stops at once");
+            return (self.tasks.finish().await.inspect_err(stops), StopCause::Failure);
         }
-        if let Some(error) = &failure {
+        if let Some(error) = self.tasks.error() {
             let kind = match error {
                 Error::StreamFailed(_) => "pull",
                 Error::ApplyFailed { .. } => "sink",
@@ -311,44 +272,31 @@ impl Drainer {
             self.context.metrics.errors.with_label_values(&[kind]).inc();
             tracing::error!(%error, "the drainer must stop because of an error");
         }
-        let stop_result = self.stop(fetching_ended, applying_ended).await;
-        (failure.map_or(stop_result, Err), cause)
+        let cause = if failed_task.is_some() { StopCause::Failure } else { StopCause::Request };
+        (self.stop().await, cause)
     }
 
     /// Stops in this order: fetching ends, fetched events are applied and the checkpoint is saved,
     /// the registry is updated, and the port closes.
-    async fn stop(mut self, fetching_ended: bool, applying_ended: bool) -> Result<(), Error> {
+    async fn stop(mut self) -> Result<(), Error> {
         self.context.stop.cancel();
         if let Err(error) = registrar::publish(&self.context).await {
             tracing::warn!(%error, "cannot write to the registry that this drainer is stopping");
         }
-        let mut result = Ok(());
-        if !fetching_ended {
-            // The stop signal makes the task return `Ok`, so any error happened before the signal.
-            result = (&mut self.fetching).await.unwrap_or(Ok(()));
-        }
-        if !applying_ended {
-            match timeout(STOP_SUBMIT_TIMEOUT + APPLY_GRACE, &mut self.applying).await {
-                Ok(end) => result = result.and(task_error("apply", end).map_or(Ok(()), Err)),
-                Err(_) => {
-                    tracing::warn!(
-                        "stopping before the destination has applied all fetched binlogs; the next \
-                         start continues from the checkpoint"
-                    );
-                    self.applying.abort();
-                }
-            }
+        // The stop signal makes this task return `Ok`, so any error happened before the signal.
+        self.tasks.join(FETCH, Duration::MAX).await;
+        if !self.tasks.join(APPLY, STOP_SUBMIT_TIMEOUT + APPLY_GRACE).await {
+            tracing::warn!(
+                "stopping before the destination has applied all fetched binlogs; the next start \
+                 continues from the checkpoint"
+            );
         }
         // Abort replica maintenance only after the apply task, which waits for a running swap to
         // finish.
-        self.upkeep.abort();
+        self.tasks.abort(UPKEEP);
         // Wait for the heartbeat task first: an in-flight heartbeat could overwrite the final
         // registry entry.
-        if !self.heartbeat.is_finished()
-            && timeout(CLOSE_TIMEOUT, &mut self.heartbeat).await.is_err()
-        {
-            self.heartbeat.abort();
-        }
+        self.tasks.join(HEARTBEAT, CLOSE_TIMEOUT).await;
         let finish =
             self.context.node.finish(self.context.kept_position(), self.context.approximate_now());
         // If PD does not respond, the hold on TiKV's GC expires by itself.
@@ -360,24 +308,18 @@ impl Drainer {
                  binlogctl shows its old state"
             );
         }
-        if timeout(CLOSE_TIMEOUT, &mut self.action_log).await.is_err() {
-            self.action_log.abort();
-        }
-        self.discovery.abort();
+        self.tasks.join(ACTION_LOG, CLOSE_TIMEOUT).await;
+        self.tasks.abort(DISCOVERY);
         self.claims.release_name.cancel();
-        if timeout(CLOSE_TIMEOUT, &mut self.claims.name_renewal).await.is_err() {
-            self.claims.name_renewal.abort();
-        }
+        self.tasks.join(NAME_LEASE, CLOSE_TIMEOUT).await;
         self.stop_serving.cancel();
-        if !self.serving.is_finished() && timeout(CLOSE_TIMEOUT, &mut self.serving).await.is_err() {
-            self.serving.abort();
-        }
+        self.tasks.join(SERVE, CLOSE_TIMEOUT).await;
         tracing::info!(
             state = %self.context.node.state(),
             checkpoint = %self.context.checkpoint(),
             "drainer has stopped"
         );
-        result
+        self.tasks.finish().await
     }
 }
 
@@ -386,20 +328,19 @@ impl Drop for Drainer {
         self.context.stop.cancel();
         self.claims.release_name.cancel();
         self.stop_serving.cancel();
-        for task in [&self.fetching, &self.applying, &self.heartbeat, &self.serving, &self.upkeep] {
-            task.abort();
-        }
-        self.discovery.abort();
-        self.action_log.abort();
     }
 }
 
-/// The error with which a task ended. None if it ended without one.
-fn task_error(name: &'static str, result: Result<Result<(), Error>, JoinError>) -> Option<Error> {
-    match result {
-        Ok(result) => result.err(),
-        Err(_) => Some(Error::TaskPanicked(name)),
-    }
+async fn push_metrics(
+    context: Arc<Context>,
+    address: String,
+    interval: Duration,
+    stop: CancellationToken,
+) {
+    let reported = Arc::clone(&context);
+    let gather = move || report::metrics_text(&reported);
+    let push = binlog_cli::push_metrics(&address, context.node.id().as_str(), interval, gather);
+    stop.run_until_cancelled(push).await;
 }
 
 /// Locks the data directory, and the directory of the binlog files or the relay log if it is a

@@ -101,6 +101,9 @@ pub enum Error {
     /// The TLS files cannot be used.
     #[error(transparent)]
     Tls(#[from] binlog_cli::tls::TlsError),
+    /// A bug: a long-running task panicked, or returned before the shutdown.
+    #[error("the pump's {0} task has crashed, which is a defect; start the pump again")]
+    TaskCrashed(&'static str),
     /// A signal stopped the pump during startup.
     #[error("a signal stopped the pump before it was online")]
     Interrupted,
@@ -113,6 +116,7 @@ impl Error {
         matches!(
             self,
             Error::Listen { .. }
+                | Error::TaskCrashed(_)
                 | Error::Cluster { action: REGISTER_ACTION | FIRST_TSO_ACTION, .. }
         )
     }

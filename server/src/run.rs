@@ -1,23 +1,21 @@
-//! Starts and stops a pump. All steps are here, in order.
+//! Starts and stops a pump. All steps are here, in order, and `tasks` has its background tasks.
 
 mod backdated_renames;
 mod joining;
 mod store_opening;
+mod tasks;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use binlog_cli::stop_on;
-use binlog_cluster::{
-    Action, EmbeddedCluster, LeaseHolder, NameLease, NodeKind, NodeState, PdClient, RunningNode,
-};
+use binlog_cli::{Supervisor, stop_on};
+use binlog_cluster::{Action, LeaseHolder, NodeKind, NodeState, RunningNode};
 use binlog_storage::Options;
-use binlog_types::{ClusterId, NodeId, SystemClock, Ts};
+use binlog_types::{ClusterId, NodeId, SystemClock};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use self::joining::{take_over_name, time_source};
@@ -30,22 +28,19 @@ use crate::error::{Error, FIRST_TSO_ACTION, REGISTER_ACTION};
 use crate::membership::cluster_access::connect_to_cluster;
 use crate::membership::drain_status::{DrainControl, DrainResult};
 use crate::membership::registry_copy::RegistryCopy;
-use crate::membership::{drain, known_pumps, oracle, registrar, selections};
+use crate::membership::{drain, oracle, registrar, selections};
 use crate::reporting::metrics::Metrics;
-use crate::reporting::{accidents, report, status_log};
 use crate::retention::archive::control::ArchiveControl;
 use crate::retention::archive::uploads;
 use crate::retention::run_time::RunTime;
-use crate::retention::{disk_monitor, gc, hold, saving};
+use crate::retention::saving;
 use crate::serving::budget::Budget;
-use crate::serving::serve::Services;
+use crate::serving::serve;
 use crate::serving::sockets::{bind, listen_on_socket};
-use crate::settings::checked::MetricsPush;
 use crate::settings::config::Config;
-use crate::writing::resolver;
+use crate::writing::capture;
 use crate::writing::resolver::outcome_client::OutcomeClient;
 use crate::writing::watermark::WatermarkNotifier;
-use crate::writing::{capture, indexer, schema_follower, timestamps};
 
 /// The grace period for in-flight requests at shutdown.
 const OPEN_REQUESTS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -78,8 +73,7 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
 pub struct Pump {
     context: SharedContext,
     addr: SocketAddr,
-    services: Services,
-    tasks: JoinSet<()>,
+    tasks: Supervisor<Error>,
     _close_on_drop: CloseOnDrop,
     /// Keeps the data directory locked until the pump has stopped.
     data_dir: DataDir,
@@ -237,20 +231,19 @@ async fn start_unless_shutdown(
         .listen(MAX_UNACCEPTED_CONNECTIONS)
         .map_err(|cause| Error::Listen { addr: context.settings.addr.to_string(), cause })?;
     let unix_listener = context.settings.socket.as_deref().map(listen_on_socket).transpose()?;
-    let (services, acceptor) = Services::start(&context, listener, unix_listener)?;
-    let mut tasks = JoinSet::new();
-    tasks.spawn(acceptor.run(context.stop.clone()));
+    let mut tasks = Supervisor::new(Error::TaskCrashed);
+    serve::start(&context, &mut tasks, listener, unix_listener)?;
     let mut pump = Pump {
         context: context.clone(),
         addr,
-        services,
         tasks,
         _close_on_drop: CloseOnDrop(context.clone()),
         data_dir,
         config,
     };
+    let (pd, embedded) = (cluster_access.pd, cluster_access.embedded);
     let went_online = tokio::select! {
-        result = pump.go_online(lease, now, cluster_access.pd, cluster_access.embedded) => result,
+        result = tasks::go_online(&context, &mut pump.tasks, lease, now, pd, embedded) => result,
         () = shutdown.cancelled() => Err(Error::Interrupted),
     };
     if let Err(error) = went_online {
@@ -258,7 +251,7 @@ async fn start_unless_shutdown(
         return Err(error);
     }
     if let Some(connection) = first_connection {
-        pump.tasks.spawn(uploads::run(context.clone(), connection));
+        pump.tasks.spawn_finite("archiver", uploads::run(context.clone(), connection));
     }
     tracing::info!(
         node_id = %context.node.id(), %addr, cluster = %context.cluster,
@@ -287,69 +280,6 @@ impl Pump {
         self.context.cluster
     }
 
-    async fn go_online(
-        &mut self,
-        lease: NameLease,
-        now: Ts,
-        pd: Option<PdClient>,
-        embedded: Option<EmbeddedCluster>,
-    ) -> Result<(), Error> {
-        let context = &self.context;
-        self.tasks.spawn(registrar::hold_name(context.clone(), lease));
-        self.tasks.spawn(report::run(context.clone()));
-        // Start this before `register`, which may wait until every drainer is notified. Meanwhile,
-        // the drainers that already know this pump wait for its watermark to advance.
-        self.tasks.spawn(timestamps::run(context.clone()));
-        if let (Some(settings), Some(pd)) = (context.settings.capture, pd.clone()) {
-            let runtime = Handle::current();
-            let context = context.clone();
-            self.tasks
-                .spawn_blocking(move || runtime.block_on(capture::run(context, pd, settings)));
-        }
-        registrar::register(context, now).await?;
-        self.tasks.spawn(registrar::notify_online(context.clone()));
-        if let Some(cluster) = embedded {
-            self.tasks.spawn(timestamps::take_over_oracle(context.clone(), cluster));
-        }
-        self.tasks.spawn(context.registry_copy.clone().keep_saved(context.stop.clone()));
-        self.tasks.spawn(status_log::run(context.clone()));
-        self.tasks.spawn(registrar::heartbeat(context.clone(), now));
-        self.tasks.spawn(crate::membership::imports::run(context.clone(), now));
-        self.tasks.spawn(disk_monitor::run(context.clone()));
-        self.tasks.spawn(gc::run(context.clone()));
-        if context.settings.builds_index {
-            self.tasks.spawn(indexer::run(context.clone()));
-            self.tasks.spawn(accidents::run(context.clone()));
-        }
-        self.tasks.spawn(crate::serving::grpc::schema::keep_outline_current(context.clone()));
-        self.tasks.spawn(hold::run(context.clone()));
-        self.tasks.spawn(saving::run(context.clone()));
-        self.tasks.spawn(known_pumps::run(context.clone()));
-        if let Some(MetricsPush { address, interval }) = context.settings.metrics_push.clone() {
-            let context = context.clone();
-            self.tasks.spawn(async move {
-                let reported = context.clone();
-                let gather =
-                    move || report::metrics_text(&reported).unwrap_or_else(|e| format!("# {e}\n"));
-                let instance = context.node.id().as_str();
-                let push = binlog_cli::push_metrics(&address, instance, interval, gather);
-                context.stop.run_until_cancelled(push).await;
-            });
-        }
-        if context.settings.capture.is_none()
-            && let Some(pd) = pd
-        {
-            self.tasks.spawn(resolver::run(context.clone()));
-            self.tasks.spawn(resolver::service_safe_point::run(context.clone(), pd.clone()));
-            // A cluster can have tens of thousands of schema versions. Reading them must not block
-            // the thread that accepts connections.
-            let runtime = Handle::current();
-            let context = context.clone();
-            self.tasks.spawn_blocking(move || runtime.block_on(schema_follower::run(context, pd)));
-        }
-        Ok(())
-    }
-
     /// Serves until `shutdown` completes or an operator pauses or closes the pump, and then stops
     /// it.
     ///
@@ -363,7 +293,7 @@ impl Pump {
     }
 
     async fn run(mut self, shutdown: &CancellationToken) -> Result<(), Error> {
-        while self.serve(shutdown).await == AfterServing::Restart {
+        while self.supervise(shutdown).await == AfterServing::Restart {
             tracing::warn!("the disk has room again; the pump restarts to accept writes");
             let config = self.config.clone();
             // Ignore the error: it repeats the failed write, which the store has already logged.
@@ -376,8 +306,19 @@ impl Pump {
         self.stop().await
     }
 
-    async fn serve(&self, shutdown: &CancellationToken) -> AfterServing {
-        let context = &self.context;
+    /// Serves until the pump must stop, which a failed task also causes.
+    async fn supervise(&mut self, shutdown: &CancellationToken) -> AfterServing {
+        tokio::select! {
+            after = Self::serve(&self.context, shutdown) => after,
+            task = self.tasks.wait_for_failure() => {
+                tracing::error!(task, "a task has crashed; the pump stops as paused");
+                self.context.node.set_state(NodeState::Pausing);
+                AfterServing::Stop
+            }
+        }
+    }
+
+    async fn serve(context: &SharedContext, shutdown: &CancellationToken) -> AfterServing {
         let mut state_changes = context.node.state_changes();
         tokio::select! {
             () = shutdown.cancelled() => {
@@ -435,13 +376,10 @@ impl Pump {
             }
         }
         context.stop.cancel();
-        if !self.services.wait(OPEN_REQUESTS_TIMEOUT).await {
+        if !self.tasks.join(serve::THREAD_TASK, OPEN_REQUESTS_TIMEOUT).await {
             tracing::warn!("some requests were still open after {OPEN_REQUESTS_TIMEOUT:?}");
         }
-        let tasks = async { while self.tasks.join_next().await.is_some() {} };
-        if tokio::time::timeout(BACKGROUND_TASKS_TIMEOUT, tasks).await.is_err() {
-            self.tasks.abort_all();
-        }
+        self.tasks.join_all(BACKGROUND_TASKS_TIMEOUT).await;
         let registered = context.registration_ts().raw() > 0;
         if registered {
             // If the oracle does not answer, use the watermark: the pump ran at least until then.
@@ -465,6 +403,6 @@ impl Pump {
             self.data_dir.unblock_original()?;
         }
         tracing::info!(state = ?context.node.state(), "pump has stopped");
-        Ok(())
+        self.tasks.finish().await
     }
 }

@@ -41,8 +41,8 @@ pub(crate) enum Error {
          set -down.extra-unique-keys relax. If you have added it, set keep"
     )]
     ExtraUniqueKey { table: String, key: String, commit_ts: CommitTs },
-    #[error("the arbiter's reader has crashed, which is a defect; start the arbiter again")]
-    ReaderPanicked,
+    #[error("the arbiter's {0} task has crashed, which is a defect; start the arbiter again")]
+    TaskCrashed(&'static str),
 }
 
 impl Error {
@@ -66,7 +66,7 @@ impl Error {
             | Error::ApplyFailed { .. }
             | Error::Mapping(_)
             | Error::ExtraUniqueKey { .. }
-            | Error::ReaderPanicked => 2,
+            | Error::TaskCrashed(_) => 2,
         }
     }
 }

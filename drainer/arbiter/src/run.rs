@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::routing::get;
+use binlog_cli::Supervisor;
 use binlog_cli::tls::Handshake;
 use binlog_sink::{MapperError, Sink, SinkOptions, TableMapper};
 use binlog_types::SystemClock;
@@ -27,7 +28,19 @@ const MAX_WAITING_BATCHES: usize = 4;
 pub(crate) async fn run(settings: Settings, stop: CancellationToken) -> Result<(), Error> {
     let settings = Arc::new(settings);
     let metrics = Arc::new(Metrics::new(SystemClock::handle())?);
-    serve_metrics(&settings, &metrics).await?;
+    let mut tasks = Supervisor::new(Error::TaskCrashed);
+    serve_metrics(&settings, &metrics, &mut tasks).await?;
+    tokio::select! {
+        result = Box::pin(lock_and_apply(settings, metrics, stop)) => result,
+        _ = tasks.wait_for_failure() => tasks.finish().await,
+    }
+}
+
+async fn lock_and_apply(
+    settings: Arc<Settings>,
+    metrics: Arc<Metrics>,
+    stop: CancellationToken,
+) -> Result<(), Error> {
     // The lock comes first, because a new sink ends the statements of the previous one.
     let Some(lock) = stop.run_until_cancelled(Lock::take(&settings)).await else {
         return Ok(());
@@ -95,11 +108,15 @@ async fn apply_topic(
     let applier = Applier::new(&settings, metrics, sink, mapper, bookmarks, checkpoint);
     applier.run(batches, &stop).await?;
     drop(stop_reading);
-    reading.await.map_err(|_| Error::ReaderPanicked)?
+    reading.await.map_err(|_| Error::TaskCrashed("reader"))?
 }
 
 /// Serves and pushes the metrics until the process ends.
-async fn serve_metrics(settings: &Settings, metrics: &Arc<Metrics>) -> Result<(), Error> {
+async fn serve_metrics(
+    settings: &Settings,
+    metrics: &Arc<Metrics>,
+    tasks: &mut Supervisor<Error>,
+) -> Result<(), Error> {
     let host = settings.addr.host.as_str();
     let port = settings.addr.port;
     let listener = TcpListener::bind((if host.is_empty() { "0.0.0.0" } else { host }, port)).await;
@@ -111,16 +128,14 @@ async fn serve_metrics(settings: &Settings, metrics: &Arc<Metrics>) -> Result<()
         let host = binlog_cli::hostname().map_err(Error::system("read this machine's name"))?;
         let instance = format!("{host}_{port}");
         let gather = gather.clone();
-        tokio::spawn(async move {
+        tasks.spawn("metrics push", async move {
             binlog_cli::push_metrics(&address, &instance, interval, gather).await
         });
     }
     let router = Router::new().route("/metrics", get(move || std::future::ready(gather())));
-    tokio::spawn(binlog_cli::serve_http(
-        listener,
-        Handshake::default(),
-        router,
-        CancellationToken::new(),
-    ));
+    tasks.spawn(
+        "serve",
+        binlog_cli::serve_http(listener, Handshake::default(), router, CancellationToken::new()),
+    );
     Ok(())
 }

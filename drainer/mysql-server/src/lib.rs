@@ -112,12 +112,15 @@ pub async fn open(
 
 /// Accepts clients forever. Dropping the future closes all sessions.
 pub async fn run(port: Arc<Port>, listener: TcpListener) {
+    tokio::join!(Arc::clone(&port.server).release_holds(), accept_clients(port, listener));
+}
+
+async fn accept_clients(port: Arc<Port>, listener: TcpListener) {
     let mut tasks = JoinSet::new();
     let mut logins = VecDeque::<oneshot::Sender<()>>::new();
     // A client that reconnects kills its old connection by id. After a restart of the drainer, that
     // id should not be another client's.
     let mut id = (port.server.context.clock.unix_millis() % u64::from(MAX_ID)) as u32;
-    tasks.spawn(Arc::clone(&port.server).release_holds());
     loop {
         let (stream, address) = match listener.accept().await {
             Ok(accepted) => accepted,

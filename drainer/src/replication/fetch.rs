@@ -80,7 +80,7 @@ async fn fetch(
             }
         }
     };
-    crate::replication::imports::watch(Arc::clone(context), after).await;
+    crate::replication::imports::watch(context, after).await;
     // Publish only a configured start position. A start at the current time must first be saved as
     // a checkpoint. Otherwise, after a crash, `registrar::check_first_start` would conclude that
     // the checkpoint was lost.

@@ -28,22 +28,26 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a rename waits for an unresponsive registry.
 const RENAME_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Reads the imports after the position `after`, once immediately and then periodically in the
-/// background.
-pub(crate) async fn watch(context: Arc<Context>, mut after: CommitTs) {
-    if context.reader_state.has_run_before() || writes_binlog_files(&context) {
+/// Starts to watch the imports after the position `after`, and reads them once.
+pub(crate) async fn watch(context: &Context, mut after: CommitTs) {
+    if context.reader_state.has_run_before() || writes_binlog_files(context) {
         // The last run may have passed a short import and exited before learning of it.
         let interval_millis = context.settings.detect_interval.as_millis() as u64;
         after = after.ts().minus_millis(interval_millis + REGISTRY_DELAY_MILLIS).into();
     }
     context.imports.lock().after = after;
-    refresh(&context).await;
-    tokio::spawn(context.stop.clone().run_until_cancelled_owned(async move {
-        loop {
-            sleep(context.settings.detect_interval).await;
+    context.imports.lock().is_watched = true;
+    refresh(context).await;
+}
+
+/// Reads the imports periodically, once [`watch`] has been called.
+pub(crate) async fn keep_refreshing(context: Arc<Context>) {
+    loop {
+        sleep(context.settings.detect_interval).await;
+        if context.imports.lock().is_watched {
             refresh(&context).await;
         }
-    }));
+    }
 }
 
 /// Returns whether the registry responded. Errors are not logged here, because pump discovery also

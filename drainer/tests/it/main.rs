@@ -14,3 +14,4 @@ mod selection;
 mod site;
 mod skip;
 mod stop;
+mod supervision;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use binlog_cli::Supervisor;
 use binlog_cli::tls::{Connection, Handshake};
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -61,16 +62,12 @@ enum AcceptedSocket {
 
 type NewConnection = (AcceptedSocket, Arc<ConnectionSlot>);
 
-/// The threads that serve connections.
-#[derive(Debug)]
-pub(crate) struct Services {
-    /// For each thread, a receiver that gets a message when the thread has ended.
-    thread_ends: Vec<oneshot::Receiver<()>>,
-}
+/// The name of the task that stands for a service thread.
+pub(crate) const THREAD_TASK: &str = "service thread";
 
 /// Accepts connections and distributes them over the threads.
 #[derive(Debug)]
-pub(crate) struct Acceptor {
+struct Acceptor {
     listener: TcpListener,
     /// A unix socket, if one is configured.
     socket: Option<UnixListener>,
@@ -78,39 +75,34 @@ pub(crate) struct Acceptor {
     slots: ConnectionSlots,
 }
 
-impl Services {
-    /// Starts the threads. They end after `stop` is cancelled and their requests are answered.
-    ///
-    /// # Errors
-    /// When a thread or runtime cannot be created, or the TLS files cannot be used.
-    pub(crate) fn start(
-        context: &SharedContext,
-        listener: TcpListener,
-        socket: Option<UnixListener>,
-    ) -> Result<(Self, Acceptor), Error> {
-        let handshake = Handshake::new(&context.settings.security)?;
-        let mut thread_ends = Vec::new();
-        let mut threads = Vec::new();
-        for index in 0..context.settings.service_threads {
-            let (connections, end) = start_thread(index, context.clone(), handshake.clone())?;
-            threads.push(connections);
-            thread_ends.push(end);
-        }
-        Ok((
-            Services { thread_ends },
-            Acceptor { listener, socket, threads, slots: ConnectionSlots::new() },
-        ))
+/// Starts the service threads and the acceptor. The threads end after the pump's `stop` is canceled
+/// and their requests are answered.
+///
+/// # Errors
+/// When a thread or runtime cannot be created, or the TLS files cannot be used.
+pub(crate) fn start(
+    context: &SharedContext,
+    tasks: &mut Supervisor<Error>,
+    listener: TcpListener,
+    socket: Option<UnixListener>,
+) -> Result<(), Error> {
+    let handshake = Handshake::new(&context.settings.security)?;
+    let mut threads = Vec::new();
+    for index in 0..context.settings.service_threads {
+        let (connections, end) = start_thread(index, context.clone(), handshake.clone())?;
+        threads.push(connections);
+        tasks.spawn_fallible(THREAD_TASK, async {
+            end.await.map_err(|_| Error::TaskCrashed(THREAD_TASK))
+        });
     }
-
-    /// Waits until the threads have ended. False if some still serve after `max_wait`.
-    pub(crate) async fn wait(self, max_wait: Duration) -> bool {
-        timeout(max_wait, futures::future::join_all(self.thread_ends)).await.is_ok()
-    }
+    let acceptor = Acceptor { listener, socket, threads, slots: ConnectionSlots::new() };
+    tasks.spawn("acceptor", acceptor.run(context.stop.clone()));
+    Ok(())
 }
 
 impl Acceptor {
     /// Accepts connections until `stop`.
-    pub(crate) async fn run(mut self, stop: CancellationToken) {
+    async fn run(mut self, stop: CancellationToken) {
         let mut threads = self.threads.iter().cycle();
         loop {
             let stream = tokio::select! {
@@ -194,8 +186,14 @@ async fn serve(
     let stop = context.stop.clone();
     let writer = StoreWriter::new();
     let writer_stop = CancellationToken::new();
-    let writer_task = tokio::spawn(writer.clone().run(context.store.clone(), writer_stop.clone()));
-    serve_connections(handshake, incoming, RequestDispatcher::new(context, writer), stop).await;
+    let mut writer_task =
+        tokio::spawn(writer.clone().run(context.store.clone(), writer_stop.clone()));
+    let dispatcher = RequestDispatcher::new(context, writer);
+    tokio::select! {
+        () = serve_connections(handshake, incoming, dispatcher, stop) => {}
+        // The writer has panicked. End the thread, so that the supervisor notices.
+        _ = &mut writer_task => return,
+    }
     writer_stop.cancel();
     // The writer ends when the store has answered all writes.
     let _ = writer_task.await;

@@ -26,6 +26,7 @@ mod schema;
 mod signals;
 mod start;
 mod status_line;
+mod supervision;
 mod takeover;
 mod time;
 mod tls;

@@ -1,0 +1,50 @@
+//! A drainer stops with an error if any of its long-running tasks panics.
+
+use std::time::Duration;
+
+use binlog_testkit::{Process, free_port};
+
+use crate::site::Site;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_panic_in_any_task_stops_the_drainer() {
+    let site = Site::new();
+    let _pump = site.pump("pump").await;
+    let config = site.path("drainer.toml");
+    std::fs::write(&config, "[syncer.to]\nuser = \"repl\"\npassword = \"secret\"\n").unwrap();
+    let tasks = [
+        "name lease",
+        "MySQL port",
+        "imports",
+        "metrics push",
+        "report",
+        "serve",
+        "pump discovery",
+        "fetch",
+        "apply",
+        "heartbeat",
+        "action log",
+    ];
+    for (number, task) in tasks.into_iter().enumerate() {
+        let args = [
+            format!("-config={}", config.display()),
+            format!("-cluster-dir={}", site.path("cluster").display()),
+            format!("-data-dir={}", site.path(&format!("data-{number}")).display()),
+            format!("-dest-dir={}", site.path(&format!("binlog-{number}")).display()),
+            format!("-node-id=drainer-{number}"),
+            format!("-mysql-addr=127.0.0.1:{}", free_port()),
+            format!("-metrics-addr=127.0.0.1:{}", free_port()),
+            "-addr=127.0.0.1:0".to_owned(),
+            "-dest-db-type=mysql-binlog".to_owned(),
+        ];
+        let env = [("BINLOG_TEST_PANIC_IN_TASK", task)];
+        let mut drainer =
+            Process::start_with_env(env!("CARGO_BIN_EXE_drainer"), args, &env).unwrap();
+        let status = drainer.wait(PATIENCE).unwrap();
+        let log = drainer.output();
+        assert_eq!(status.code(), Some(2), "{task}: {log}");
+        assert!(log.contains(&format!("the drainer's {task} task has crashed")), "{task}: {log}");
+    }
+}
