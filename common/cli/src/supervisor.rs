@@ -137,7 +137,8 @@ impl<E: Send + 'static> Supervisor<E> {
     /// Aborts the remaining tasks, and returns the cause of the stop, if it was a failure.
     ///
     /// # Errors
-    /// The first error or panic, also during the shutdown. Otherwise, a task's early return.
+    /// The first panic of any task, or the first error of one that was awaited or joined. Otherwise,
+    /// a task's early return.
     pub async fn finish(&mut self) -> Result<(), E> {
         for task in std::mem::take(&mut self.tasks) {
             if task.handle.is_finished()
