@@ -90,7 +90,8 @@ impl Flaw {
             from.seek(SeekFrom::Start(offset))?;
             io::copy(&mut from, &mut to).and_then(|_| to.sync_all())
         };
-        save().map_err(file_error(&copy))?;
+        // A partial copy would take the last space of a full disk.
+        save().inspect_err(|_| _ = fs::remove_file(&copy)).map_err(file_error(&copy))?;
         Ok(copy)
     }
 }

@@ -5,7 +5,8 @@
 //! step at a time, while the writer keeps committing. Three rules bound the work in progress:
 //!
 //! - A step covers twice the writes since the previous one, so a backlog shrinks at any write rate.
-//!   The writer waits for a step only after it has committed a file's worth of writes meanwhile.
+//!   After a file's worth of writes during one step, further large prewrites wait for its end. All
+//!   writes wait only if the smaller ones alone reach that limit.
 //! - While clients are writing, the copier pauses after each step of a backlog. The flusher and all
 //!   consumers follow the copier, and at its full speed they would starve the commits of CPU.
 //! - No step begins while the flusher is two files behind.
@@ -52,7 +53,9 @@ pub(super) struct Pipeline {
     copier: Worker<Step>,
     flusher: Worker<Cycle>,
     /// The size of the writes that were committed since the last step began.
-    pub(super) committed_bytes: usize,
+    committed_bytes: usize,
+    /// The part of `committed_bytes` that came from large prewrites.
+    large_bytes: usize,
     /// The size of the records that were copied since the last cycle began.
     log_bytes: usize,
     /// The prewrites and markers of these records.
@@ -81,6 +84,7 @@ impl Pipeline {
             shared: Arc::clone(shared),
             db: Arc::clone(db),
             committed_bytes: 0,
+            large_bytes: 0,
             log_bytes: 0,
             deletions: Vec::new(),
             last_cycle_at: shared.clock.monotonic(),
@@ -90,12 +94,22 @@ impl Pipeline {
         })
     }
 
+    pub(super) fn count_write(&mut self, bytes: usize, is_large: bool) {
+        self.committed_bytes += bytes;
+        self.large_bytes += if is_large { bytes } else { 0 };
+    }
+
+    /// If not, a worker is running, and wakes the writer when it is done.
+    pub(super) fn accepts_large_prewrites(&self) -> bool {
+        self.committed_bytes < self.shared.tuning.log_file_bytes.max(1)
+    }
+
     /// Starts the next step and the next cycle, if they are due. All writes so far must be synced.
     pub(super) fn advance(&mut self, committer: &mut Committer) -> Result<(), Error> {
         self.shared.pairing.lock().update_target();
         let tuning = &self.shared.tuning;
         let file_bytes = tuning.log_file_bytes;
-        let is_outrun = self.committed_bytes >= file_bytes
+        let is_outrun = self.committed_bytes - self.large_bytes >= file_bytes
             || committer.prewrite_bytes >= 2 * tuning.prewrite_flush_bytes;
         let wait = if is_outrun { Wait::Yes } else { Wait::No };
         self.collect_step(wait)?;
@@ -150,6 +164,7 @@ impl Pipeline {
     fn start_step(&mut self, committer: &mut Committer) -> Result<(), Error> {
         let shared = Arc::clone(&self.shared);
         let committed_bytes = take(&mut self.committed_bytes);
+        self.large_bytes = 0;
         let base_bytes = if self.has_backlog { BACKLOG_STEP_BYTES } else { STEP_BYTES };
         let step_bytes = base_bytes.min(shared.tuning.log_file_bytes) + 2 * committed_bytes;
         loop {

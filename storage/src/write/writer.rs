@@ -101,8 +101,13 @@ impl Writer {
             && !commands.is_empty()
         {
             commands.into_iter().for_each(|command| self.execute(command));
-            self.collect_large_prewrites(Wait::No);
             self.commit_batch();
+            if !self.packer.is_idle()
+                && (self.pipeline.accepts_large_prewrites() || self.shared.health.check().is_err())
+            {
+                self.collect_large_prewrites(Wait::No);
+                self.commit_batch();
+            }
             self.answer_flush_requests();
         }
         self.collect_large_prewrites(Wait::Yes);
@@ -182,7 +187,9 @@ impl Writer {
 
     /// Commits the batch once it is full.
     fn add_to_batch(&mut self, write: PendingWrite) {
-        self.batch_bytes += write_size(&write.write);
+        let bytes = write_size(&write.write);
+        self.pipeline.count_write(bytes, self.is_large(&write.write));
+        self.batch_bytes += bytes;
         self.batch.push(write);
         if self.batch_bytes >= self.shared.tuning.batch_bytes {
             self.commit_batch();
@@ -194,7 +201,7 @@ impl Writer {
         if !self.batch.is_empty() {
             self.committer.commit_batch(&mut self.batch);
             self.group_wait.last_sync_duration = self.committer.last_sync_duration;
-            self.pipeline.committed_bytes += take(&mut self.batch_bytes);
+            self.batch_bytes = 0;
         }
         let _ = self.poison_on_error(|writer| writer.pipeline.advance(&mut writer.committer));
     }

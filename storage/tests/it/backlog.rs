@@ -166,11 +166,18 @@ fn the_backlog_shrinks_however_many_prewrites_arrive() {
         for start in (1000..).take(FILE_BYTES / bytes) {
             assert_eq!(catching_up.write(prewrites(&[record(start, bytes)])), [Ok(())]);
         }
-        let excess = catching_up.submit(vec![prewrite(2000)]);
+        let excess = catching_up.submit(prewrites(&[record(2000, bytes)]));
+        if bytes == LARGE_BYTES {
+            assert_eq!(
+                catching_up.write(vec![rollback(3000)]),
+                [Ok(())],
+                "small writes still pass"
+            );
+        }
         let too_early = excess.recv_timeout(Duration::from_millis(100));
         assert!(
             too_early.is_err(),
-            "after a file's worth of writes, the writer waits for the step"
+            "after a file's worth of writes, the next one waits for the step"
         );
         catching_up.step();
         assert_eq!(excess.recv_timeout(PATIENCE), Ok(Ok(())));
