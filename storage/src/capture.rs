@@ -1,37 +1,38 @@
-//! Stores records that the pump captures from TiKV, in place of binlogs that TiDB sends.
+//! Stores records that the pump captures from TiKV (capture mode), instead of binlogs that TiDB
+//! sends.
 //!
 //! Captured records are complete and in order, and the capture reports the commit_ts up to which it
-//! has delivered all of them. So they go into the column family `log` at once, without the
-//! write-ahead log, and readers see them as soon as the watermark has passed.
+//! has delivered all of them. They are therefore written directly to the column family `log`,
+//! bypassing the WAL, and become visible as soon as the watermark has passed them.
 //!
 //! # Crashes
 //!
-//! A crash loses the records that were only in memory. The pump then captures them again. A record
-//! depends only on what TiKV has, so the second capture yields the same records that readers have
-//! already seen.
+//! A crash loses the records that were only in a memtable, and the pump captures them again. A
+//! record depends only on the data in TiKV, so the second capture yields the same records that
+//! readers have already seen.
 //!
 //! There are two watermarks:
 //!
-//! - Readers see the watermark in memory.
+//! - Readers see the in-memory watermark.
 //! - The stored watermark advances once the records are flushed (`write/flusher.rs`). After a
-//!   restart, the store begins there.
+//!   restart, the store resumes from there.
 //!
-//! So after a crash, a reader may be ahead of the store. It gets new records once the capture has
-//! passed its position.
+//! After a crash, a reader may therefore be ahead of the store. It receives new records once the
+//! capture has passed its position.
 //!
-//! **Invariant:** a captured store has every record at or below its stored watermark, or names a
+//! **Invariant:** a captured store has every record at or below its stored watermark, or reports a
 //! gap.
 //!
 //! **Invariant:** readers see no record above the watermark. [`CaptureWriter::begin`] deletes such
 //! records.
 //!
-//! **Invariant:** TiKV keeps the versions above the stored watermark, or the pump records a gap.
-//! The pump ensures this with a service safe point.
+//! **Invariant:** TiKV retains the MVCC versions above the stored watermark, or the pump records a
+//! gap. The pump ensures this with a service safe point.
 //!
 //! # The switch
 //!
-//! A new store expects binlogs. It can be switched to captured records only while it is empty.
-//! Earlier versions refuse a store with captured records.
+//! A new store is in binlog mode, and can be switched to capture mode only while it is empty.
+//! Earlier versions refuse to open a store in capture mode.
 
 use binlog_types::{CommitTs, Fragment, Range, RecordId, StartTs};
 
@@ -56,7 +57,7 @@ pub(crate) fn check_switch(shared: &Shared) -> Result<(), Error> {
     Ok(())
 }
 
-/// Durably marks the store as captured from `after` on. The writer thread must have ended.
+/// Durably marks the store as captured from `after` on. The writer thread must have exited.
 pub(crate) fn switch(shared: &Shared, db: &Db, after: CommitTs) -> Result<(), Error> {
     let mut batch = db.batch(1 << 10);
     let after = checked::encode(&meta::encode_number(after.raw()));

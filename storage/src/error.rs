@@ -12,7 +12,7 @@ pub enum Error {
     /// The store was closed.
     #[error("the store is closed")]
     Closed,
-    /// A durable write has failed. The store refuses all writes until it is opened again.
+    /// A durable write has failed. The store rejects all writes until it is reopened.
     #[error(
         "the store refuses writes, because a durable write failed: {reason}. Remove the cause. \
          Unless that was a full disk, also restart the pump"
@@ -21,10 +21,10 @@ pub enum Error {
         /// The first failure.
         reason: Arc<str>,
     },
-    /// The store is open only for reading.
+    /// The store is open read-only.
     #[error("the store is open for reading only")]
     ReadOnly,
-    /// The store is fed by capture from TiKV, so it accepts no binlogs.
+    /// The store is in capture mode, so it accepts no binlogs.
     #[error(
         "the store contains changes that were captured from TiKV, and takes no binlogs from TiDB"
     )]
@@ -118,8 +118,8 @@ pub enum Error {
         /// What is wrong with the bytes.
         problem: String,
     },
-    /// A durable entry of the write-ahead log is lost. The store has changed nothing, and can be
-    /// opened for reading.
+    /// A durable WAL entry is lost. The store has modified nothing, and can still be opened
+    /// read-only.
     #[error(
         "the write-ahead log is corrupt: {message}. Binlogs above {readable_through} may be lost; \
          reparo can read the earlier ones from this directory. Replace the data directory with a \
@@ -128,7 +128,7 @@ pub enum Error {
     CorruptWal {
         /// The file and the offset.
         message: String,
-        /// The watermark of the store if it is opened for reading.
+        /// The watermark that the store has when it is opened read-only.
         readable_through: CommitTs,
     },
     /// GC has deleted a part of the requested range.
@@ -174,17 +174,17 @@ pub enum Error {
     /// The disk is full.
     #[error("no space left on the disk, so the store cannot {action}: {message}")]
     NoSpace {
-        /// What the store tried to do.
+        /// The operation that failed.
         action: &'static str,
-        /// The message of the system.
+        /// The operating system's error message.
         message: String,
     },
     /// The disk or RocksDB failed.
     #[error("the store cannot {action}: {message}")]
     Internal {
-        /// What the store tried to do.
+        /// The operation that failed.
         action: &'static str,
-        /// The message of RocksDB or of the system.
+        /// The error message from RocksDB or the operating system.
         message: String,
     },
 }
@@ -196,7 +196,7 @@ pub enum ErrorKind {
     Closed,
     /// The store refuses writes now. Reads still work.
     Unavailable,
-    /// The request is invalid. Repeating it does not help.
+    /// The request is invalid. Retrying does not help.
     Invalid,
     /// Stored data is corrupt, or binlogs contradict each other.
     Corrupted,

@@ -1,4 +1,4 @@
-//! Lets tests make a step of the write path fail, or end the process at that step.
+//! Fault injection: lets tests fail a step of the write path, or kill the process at that step.
 
 use std::fmt;
 use std::sync::Arc;

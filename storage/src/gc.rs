@@ -1,10 +1,10 @@
-//! Deletes old records.
+//! Garbage collection of expired records.
 //!
-//! GC first stores the safe point, the commit_ts up to which it deletes. From then on, reads at or
-//! below the safe point fail, so no reader sees a partly deleted range. Then GC deletes files of
-//! the column family `log`, but not the files that also hold newer records. When such a file
-//! reaches the age [`crate::Tuning::rewrite_after`], GC rewrites it without the expired records. GC
-//! also drops the tombstones of prewrites and commits.
+//! GC first persists the safe point, the commit_ts up to which it deletes. From then on, reads at
+//! or below the safe point fail, so no reader sees a partially deleted range. GC then deletes whole
+//! SST files of the column family `log`, except those that also hold newer records. When such a
+//! file reaches the age [`crate::Tuning::rewrite_after`], GC compacts it to drop the expired
+//! records. GC also compacts away the tombstones of prewrites and commits.
 //!
 //! [`crate::Store::gc_schema`] deletes old schema objects, since only the caller knows which of
 //! them are still needed. Unresolved prewrites are never deleted, however old they are.
@@ -31,9 +31,9 @@ pub(crate) fn gc(
     read_through: Option<CommitTs>,
 ) -> Result<CommitTs, Error> {
     let safe_point = delete_records(shared, target, read_through)?;
-    // Tombstones also pile up while a hold keeps all records. Their compaction may take minutes, so
-    // it runs without GC's lock. During a backlog, it would rewrite the prewrites just before their
-    // deletion.
+    // Tombstones accumulate even while a hold retains all records. Compacting them may take
+    // minutes, so it runs without the GC lock. Skip it during a backlog, when it would rewrite
+    // prewrites that are about to be deleted.
     if !shared.pairing.lock().has_backlog() {
         shared.writable_db()?.drop_tombstones(&[Cf::Bundle, Cf::Pending, Cf::Commit])?;
     }
@@ -90,7 +90,7 @@ fn delete_files(shared: &Shared, safe_point: CommitTs) -> Result<(), Error> {
     }
     .encode();
     let files = shared.writable_db()?.expired_files(Cf::Log, &last_deleted)?;
-    // After a hold, these may be terabytes. The store can close between two files.
+    // After a hold, this may be terabytes, so allow the store to close between files.
     for file in &files {
         shared.writable_db()?.delete_file(Cf::Log, file)?;
     }
@@ -111,7 +111,7 @@ pub(crate) fn record_gap_of_other_pump(shared: &Shared, range: Range) -> Result<
     record_gap(shared, meta::OF_OTHER_PUMP, |gaps| &mut gaps.of_other_pump, range)
 }
 
-/// Records a gap durably: `range` could not be captured.
+/// Durably records `range` as a gap, because it could not be captured.
 pub(crate) fn record_uncaptured(shared: &Shared, range: Range) -> Result<(), Error> {
     record_gap(shared, meta::NOT_CAPTURED, |gaps| &mut gaps.not_captured, range)
 }

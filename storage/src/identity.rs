@@ -18,7 +18,7 @@ pub(crate) struct StoreIdentity {
     pub(crate) uuid: StoreUuid,
     /// How many times the store was opened for writing.
     pub(crate) incarnation: u64,
-    /// The commit_ts after which the capture began. `None`: this is a store of binlogs.
+    /// The commit_ts after which the capture began; `None` in binlog mode.
     pub(crate) captured_after: Option<CommitTs>,
     /// The format of the directory, see [`meta::FORMAT`].
     format: u32,
@@ -152,8 +152,7 @@ impl StoreIdentity {
                 written under another node id; it now belongs to the new one");
             identity.node_id = options.node_id.clone();
         }
-        // Write all entries again, because earlier versions did not write them to the copy of
-        // `meta`.
+        // Rewrite all entries, because earlier versions did not maintain the copy of `meta`.
         let mut cursor = db.cursor(Cf::Meta, &[], None, ReadPattern::FewEntries);
         while let Some((key, value)) = cursor.entry()? {
             batch.put(Cf::Meta, key, value);

@@ -1,5 +1,5 @@
-//! Exports the pairing state machine, which does no I/O, for `testing/simulation`, and the features
-//! that a pump sets in its store. Also the database for its saved copies.
+//! Exports the I/O-free pairing state machine for `testing/simulation`, the feature flags that a
+//! pump sets in its store, and the database for the pump's saved copies.
 //!
 //! This module is internal: its items may change in any release.
 

@@ -1,4 +1,4 @@
-//! Counts events of the store.
+//! The store's event counters.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -40,14 +40,14 @@ counters! {
     settled_bytes,
     /// Commits whose prewrites had not arrived when readers passed their commit_ts.
     missing_prewrites,
-    /// Records whose payload was not cached, and was read back from the disk.
+    /// Records whose payload was not cached, and was read back from disk.
     read_back_records,
     /// Flushes of `log`.
     log_flushes,
     /// Records whose prewrites and commits were deleted, because a flush has made the records
     /// durable.
     covered_records,
-    /// Batches that had to wait for a flush.
+    /// Times that the writer had to wait for the flusher.
     flush_waits,
     /// Versions of schema objects that GC has deleted.
     collected_schema_entries,

@@ -1,4 +1,4 @@
-//! Settings of a store.
+//! Configuration options of a store.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use binlog_types::{ClockHandle, ClusterId, CommitTs, NodeId, Retention};
 use crate::failpoint::FailPoints;
 use crate::observer::BatchObserver;
 
-/// Settings of a store. [`Options::new`] has the defaults.
+/// Configuration options of a store. [`Options::new`] sets the defaults.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The cluster that the binlogs come from. A new store keeps this id. Opening the store of
@@ -29,12 +29,12 @@ pub struct Options {
     /// Whether the store syncs a batch before it acknowledges the writes. With `false`,
     /// acknowledged writes survive a process crash, but not a power failure. Default: `true`.
     pub sync: bool,
-    /// Settings that only benchmarks and tests change.
+    /// Options that only benchmarks and tests change.
     pub tuning: Tuning,
 }
 
 impl Options {
-    /// Creates settings with the defaults.
+    /// Creates the default options.
     pub fn new(cluster_id: ClusterId, node_id: NodeId, clock: ClockHandle) -> Self {
         Options {
             cluster_id,
@@ -48,7 +48,7 @@ impl Options {
     }
 }
 
-/// Settings that only benchmarks and tests change. Sizes are in bytes.
+/// Options that only benchmarks and tests change. Sizes are in bytes.
 #[derive(Clone, Debug)]
 pub struct Tuning {
     /// Flush `log` to a file after this many bytes of records, counted before compression. Default:
@@ -83,9 +83,9 @@ pub struct Tuning {
     pub rewrite_after: Option<Duration>,
     /// The size of the cache of uncompressed blocks, for readers. Default: 64 MiB.
     pub block_cache_bytes: usize,
-    /// Gets a report of every batch of writes. Default: none.
+    /// Receives a report for every batch of writes. Default: none.
     pub observer: BatchObserver,
-    /// Lets tests make a step fail.
+    /// Fault injection for tests.
     #[doc(hidden)]
     pub failpoints: FailPoints,
 }

@@ -31,7 +31,7 @@ pub struct Commit {
     /// The commit_ts of the transaction; above `start_ts`. Several transactions can share a
     /// commit_ts.
     pub commit_ts: CommitTs,
-    /// Extra bytes of the commit binlog. The store keeps them beside the payload.
+    /// Extra bytes of the commit binlog, which are stored alongside the payload.
     pub extra: Bytes,
 }
 
@@ -56,10 +56,9 @@ pub enum Write {
         /// If the transaction committed, its commit_ts is at or below this.
         through: CommitTs,
     },
-    /// A fake binlog: it has no transaction, only this timestamp. Readers get it as a record.
+    /// A fake binlog: a heartbeat that carries only this timestamp. Readers receive it as a record.
     Fake(CommitTs),
-    /// Writes nothing, but is acknowledged after a sync of the disk. This checks whether the store
-    /// accepts writes.
+    /// A health check of the write path: stores nothing, but is acknowledged only after an fsync.
     Probe,
 }
 
@@ -133,14 +132,14 @@ impl SchemaEntry {
     }
 }
 
-/// A prewrite, commit or record that the store has under a timestamp, for debugging. Large payloads
-/// are cut off after about 4 MiB.
+/// A prewrite, commit or record found by timestamp, for debugging. Large payloads are truncated
+/// after about 4 MiB.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LookupResult {
     /// The timestamp is the start_ts of a prewrite that has no record yet.
     Prewrite {
-        /// The prewrite, joined from its fragments.
+        /// The prewrite, reassembled from its fragments.
         prewrite: Prewrite,
         /// The commit_ts of the transaction, if it has committed.
         commit_ts: Option<CommitTs>,

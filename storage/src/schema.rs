@@ -1,5 +1,5 @@
-//! Stores schema objects (definitions of tables and the like) and small caller-defined values. They
-//! change rarely, so each write syncs the disk.
+//! Stores schema objects, such as table definitions, and small caller-defined values. They change
+//! rarely, so every write is synced.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
@@ -79,8 +79,8 @@ pub(crate) fn put(
     Ok(needs_flush)
 }
 
-/// Returns the ids of the entries above the version `after`, in order. The keys are sorted by
-/// object, but readers ask by version. So the first call builds an index in memory.
+/// Returns the ids of the entries above the version `after`, in order. Keys are sorted by object
+/// but readers query by version, so the first call builds an in-memory index.
 pub(crate) fn ids(shared: &Shared, after: SchemaVersion) -> Result<Vec<SchemaId>, Error> {
     shared.db()?;
     let mut index = shared.schema_ids.lock();

@@ -134,8 +134,8 @@ impl Shared {
         self.db()
     }
 
-    /// Closes the database. Waits for reads that are under way, so that the directory can be opened
-    /// again. After a timeout, this returns, and the database closes when the last read ends.
+    /// Closes the database. Waits for in-flight reads, so that the directory can be reopened. After
+    /// a timeout this returns anyway, and the database closes when the last read finishes.
     pub(crate) fn close_db(&self) {
         let Some(db) = self.db.write().take() else { return };
         // GC keeps the database open while it waits for a compaction, which may take minutes.
@@ -213,7 +213,7 @@ impl Shared {
         is_due
     }
 
-    /// Whether the store gets its records from the capture.
+    /// Whether the store is in capture mode.
     pub(crate) fn is_captured(&self) -> bool {
         self.identity.captured_after.is_some()
     }

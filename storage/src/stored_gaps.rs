@@ -14,7 +14,7 @@ use crate::rocks::Db;
 /// The stored gaps, by reason. Each list is sorted, and its ranges do not overlap.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoredGaps {
-    /// Ranges that GC deleted before every drainer had read them. These gaps stay for ever.
+    /// Ranges that GC deleted before every drainer had read them. These gaps are permanent.
     pub(crate) purged_unread: Vec<Range>,
     /// Ranges whose binlogs another pump received while it used this pump's name.
     pub(crate) of_other_pump: Vec<Range>,

@@ -26,18 +26,18 @@ pub(crate) fn format_for(required_features: u64) -> u32 {
 /// must not open such a store: after a crash, their readers would silently skip missing records.
 pub(crate) const CAPTURED: u64 = 1;
 
-/// Required feature: the records lack some tables, see [`CAPTURED_TABLES`]. Earlier versions would
-/// report the missing tables as unchanged.
+/// Required feature: only some tables are captured, see [`CAPTURED_TABLES`]. Earlier versions would
+/// report the other tables as unchanged.
 pub(crate) const SOME_TABLES: u64 = 2;
 
 /// The required features that the caller sets, with their bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
-    /// Other pumps may have other rows of the same transactions. Earlier versions would take one
-    /// part for the whole, and do not know excepted tables.
+    /// Other pumps may hold other rows of the same transactions. Earlier versions would mistake one
+    /// part for the whole transaction, and do not support excluded tables.
     SharedCluster = 4,
-    /// The captured tables change above the stored watermark. An earlier pump would capture the new
-    /// tables at once, where readers expect the old ones.
+    /// The set of captured tables changes above the stored watermark. An earlier pump would capture
+    /// the new set immediately, in a range where readers expect the old one.
     PendingChange = 8,
 }
 

@@ -44,7 +44,7 @@ fn checksum(before: &[u8], after: &[u8]) -> u32 {
 /// Why bytes cannot be decoded. The caller adds their position with [`FormatError::with_position`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FormatError {
-    /// The bytes are not what was written.
+    /// The bytes are corrupt.
     Corrupt(&'static str),
     /// A later version wrote the bytes.
     Newer { found: u32, supported: u32 },

@@ -47,7 +47,7 @@ impl<'a> Reader<'a> {
         varint::read(|| self.u8())?.ok_or(FormatError::Corrupt("a number is too large"))
     }
 
-    /// Fails if there are more bytes.
+    /// Fails if there are trailing bytes.
     pub(crate) fn end(self) -> Result<(), FormatError> {
         if self.0.is_empty() {
             Ok(())

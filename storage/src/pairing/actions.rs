@@ -1,5 +1,5 @@
-//! Says what the writer must store or delete for each binlog. [`Pairing`](super::Pairing) decides
-//! this.
+//! The actions that [`Pairing`](super::Pairing) returns: what the writer must store or delete for
+//! each binlog.
 
 use binlog_types::{CommitTs, Range, StartTs};
 
@@ -56,7 +56,7 @@ pub enum LostOutcomeAction {
     NoPrewrite,
 }
 
-/// The next position of the watermark, and the records to write before it moves.
+/// The next position of the watermark, and the records to copy into `log` before it is published.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Advance {
     /// The new watermark. It is valid once the records are in `log`.

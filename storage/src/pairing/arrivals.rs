@@ -36,7 +36,7 @@ impl Pairing {
         }
         if let Some(commit_ts) = self.commit_ts_of(start_ts) {
             let Some(waiting) = self.waiting.get_mut(&RecordId { commit_ts, start_ts }) else {
-                // The record is in `log` already. The client has repeated the prewrite.
+                // The record is already in `log`, so this prewrite is a retry.
                 return Ok(PrewriteAction::AlreadyStored);
             };
             return match &waiting.kind {

@@ -12,7 +12,7 @@ pub(super) const MAX_CANDIDATES: usize = 64 << 10;
 /// watermark can move to a timestamp once all prewrites with smaller numbers are resolved.
 #[derive(Debug)]
 pub(super) struct Candidates {
-    /// Ascending in both number and timestamp. A candidate is useless if another has a smaller
+    /// Ascending in both number and timestamp. A candidate is redundant if another has a smaller
     /// number and a larger timestamp.
     queue: VecDeque<(u64, CommitTs)>,
     /// The largest candidate timestamp that no longer waits for any prewrite.

@@ -26,14 +26,14 @@
 //! **Invariant:** the watermark is never above the last timestamp that the oracle is known to have
 //! issued.
 //!
-//! **Invariant:** the watermark never falls, and records at or below it never change. A commit that
-//! arrives too late is refused with [`Error::LateCommit`](crate::Error::LateCommit) and kept as a
-//! gap.
+//! **Invariant:** the watermark is monotonic, and records at or below it never change. A commit
+//! that arrives too late is refused with [`Error::LateCommit`](crate::Error::LateCommit) and kept
+//! as a gap.
 //!
 //! **Invariant:** the watermark never stops between two records with the same commit_ts.
 //!
 //! The writer updates this state before it syncs a batch, and calls [`Pairing::advance`] only after
-//! the sync. If the sync fails, the store is poisoned, and nobody uses the state any more.
+//! the sync. If the sync fails, the store is poisoned, and the state is never used again.
 
 pub(crate) mod actions;
 mod arrivals;
@@ -56,10 +56,10 @@ use crate::format::location::{MarkerLocation, PrewriteLocation};
 #[derive(Debug)]
 struct UnresolvedPrewrite {
     arrival_number: u64,
-    /// The time of arrival, by the monotonic clock.
+    /// The arrival time on the monotonic clock.
     arrived_at: Duration,
     info: PrewriteInfo,
-    /// Whether the client has reported a rollback that nobody has confirmed yet.
+    /// Whether the client has reported a rollback that is not confirmed yet.
     rolled_back: bool,
 }
 
@@ -108,11 +108,12 @@ pub struct Pairing {
     candidates: Candidates,
     /// Commits that the watermark has not passed yet.
     waiting: BTreeMap<RecordId, WaitingCommit>,
-    /// The commit_ts of each transaction in `waiting`. A stall makes these millions. A hash map
-    /// would hold all writes up each time it grows, and would keep its memory afterwards.
+    /// The commit_ts of each transaction in `waiting`, which can grow to millions of entries during
+    /// a stall. A hash map would block all writes on every resize, and would not release its
+    /// memory.
     waiting_starts: BTreeMap<StartTs, CommitTs>,
-    /// Transactions that the watermark has passed since the last flush of `log` began. The store
-    /// needs them to recognise duplicate binlogs.
+    /// Transactions that the watermark has passed since the last flush of `log` began. They are
+    /// needed to detect duplicate binlogs.
     passed: HashMap<StartTs, CommitTs>,
     /// The contents of `passed` at the time when the last flush began.
     passed_before_flush: HashMap<StartTs, CommitTs>,
@@ -270,7 +271,7 @@ impl Pairing {
         (has_moved || !records.is_empty()).then_some(Advance { watermark: self.watermark, records })
     }
 
-    /// Whether the last [`Pairing::advance`] has stopped at its limit of bytes.
+    /// Whether the last [`Pairing::advance`] stopped at its byte limit.
     pub(crate) fn has_backlog(&self) -> bool {
         self.has_backlog
     }

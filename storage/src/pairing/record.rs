@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::format::location::{MarkerLocation, PrewriteLocation};
 
-/// Describes a stored prewrite. The payload itself is usually only on the disk.
+/// Describes a stored prewrite. The payload itself is usually only on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrewriteInfo {
     pub schema_version: SchemaVersion,
@@ -35,8 +35,7 @@ impl PrewriteInfo {
     }
 }
 
-/// The extra bytes of a commit, if they are short. Otherwise the store reads them back from the
-/// disk.
+/// The extra bytes of a commit, if they are short. Longer ones are read back from disk.
 pub(crate) type ShortExtra = Option<Bytes>;
 
 /// The maximum length of extra bytes kept in memory. TiDB puts the primary key (about 20 bytes) in

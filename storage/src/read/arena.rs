@@ -1,4 +1,4 @@
-//! Copies many small byte strings into few allocations.
+//! An arena that packs many small byte strings into a few allocations.
 
 use bytes::{Bytes, BytesMut};
 

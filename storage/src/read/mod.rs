@@ -1,5 +1,5 @@
-//! Reads the store: ranges of records (`scan`), single timestamps (`lookup`), ranges with missing
-//! records (`gaps`), and everything, to find corrupt data (`verify`).
+//! The read path: range scans (`scan`), point lookups by timestamp (`lookup`), ranges with missing
+//! records (`gaps`), and a full scan that detects corruption (`verify`).
 //!
 //! Most records come from the column family `log`. A read-only store cannot write recovered records
 //! there, so it lists them in `recovered_records`, and `prewrite_reader` fetches their payloads. A

@@ -1,28 +1,28 @@
-//! Rebuilds the state of a store when it is opened.
+//! Crash recovery: rebuilds the in-memory state when a store is opened.
 //!
 //! A crash loses the records that were only in the memtables of the column family `log`. Their
-//! prewrites and their commit markers are still stored, because the store deletes them only after a
-//! flush of `log`. So recovery does this:
+//! prewrites and commit markers survive, because the store deletes them only after `log` is
+//! flushed. Recovery has three steps:
 //!
 //! 1. Delete the markers at or below the safe point, and their prewrites.
-//! 2. Add all other commits to the pairing state, even the commits at or below the watermark. The
-//!    writer then writes these records into `log` again, with the same keys and values.
-//! 3. Add the prewrites without a marker as unresolved. Their arrival times are unknown. So until
+//! 2. Add all other commits to the pairing state, even those at or below the watermark. The copier
+//!    then writes these records to `log` again, with the same keys and values.
+//! 3. Add the prewrites without a marker as unresolved. Their arrival times are unknown, so until
 //!    they are resolved, the watermark cannot advance past their smallest start_ts.
 //!
 //! `prewrites` and `markers` read the stored entries, and this file matches them. If entries are
 //! corrupt, `salvage` determines how far the store is still readable.
 //!
-//! Some entries need care:
+//! Special cases:
 //!
 //! - A large prewrite without its last fragment was never acknowledged. Recovery deletes it.
 //! - A tombstone in the column family `bundle` marks a small prewrite as deleted.
-//! - Two bundles can have the same transaction, if the client repeated it after it was resolved.
+//! - Two bundles can contain the same transaction, if the client resent it after it was resolved.
 //!   Recovery uses the later bundle.
-//! - A bundle and the column family `commit` can both have a marker of a transaction. Recovery uses
-//!   the one in `commit`.
-//! - A marker without a prewrite belongs to a record that is already in `log`, or to a gap. The
-//!   writer looks into `log` to tell which.
+//! - A transaction can have a marker both in a bundle and in the column family `commit`. Recovery
+//!   uses the one in `commit`.
+//! - A marker without a prewrite belongs either to a record that is already in `log`, or to a gap.
+//!   The writer checks `log` to tell which.
 //! - Late commits and lost outcomes are gaps. Recovery keeps their markers and their prewrites.
 
 mod markers;
@@ -112,8 +112,8 @@ pub(crate) fn recover(
     // The order of these prewrites does not matter, because the watermark stays below all of them
     // until all are resolved.
     for (start_ts, found) in prewrites {
-        // If the prewrite is incomplete, the process ended before it had written all fragments. So
-        // the prewrite was never acknowledged.
+        // An incomplete prewrite was never acknowledged: the process died before it had written all
+        // fragments.
         if !found.is_complete {
             bundles::delete_prewrite(&mut bundles, start_ts, found.info.location, batch);
             continue;

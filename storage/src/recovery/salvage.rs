@@ -1,17 +1,17 @@
 //! Determines how far a store with corrupt data can be read. Such a store can only be opened
 //! read-only.
 //!
-//! If a commit marker is corrupt, a record is missing, and its commit_ts is unknown. But this
+//! If a commit marker is corrupt, a record is missing and its commit_ts is unknown. However, that
 //! commit_ts is above
 //!
 //! - the start_ts of the transaction, and
-//! - all records in the files of the column family `log`, because the writer adds records in order.
+//! - all records in the SST files of the column family `log`, because the copier appends records in
+//!   order.
 //!
-//! So the store can be read up to the larger of these two bounds. If a prewrite is corrupt, only
-//! its own record is unreadable.
+//! The store is therefore readable up to the larger of these two bounds. If a prewrite is corrupt,
+//! only its own record is unreadable.
 //!
-//! If an entry of the write-ahead log is lost, the store is read as after a crash just before that
-//! entry.
+//! If a WAL entry is lost, the store is read as if it had crashed just before that entry.
 
 use binlog_types::{CommitTs, Range, StartTs};
 
@@ -75,9 +75,9 @@ pub(crate) fn fail_on_unreadable(found: Unreadable) -> Result<(), Error> {
 
 /// The commit_ts up to which all records are flushed to `log` files; at least the safe point.
 ///
-/// The writer adds records to `log` in order and without the write-ahead log. So the last entry of
-/// `log` gives the answer. A store with captured records is the exception: its `log` is known to be
-/// complete only up to the stored watermark.
+/// The copier appends records to `log` in order and without the WAL, so this follows from the last
+/// entry of `log`. Capture mode is the exception: there, `log` is known to be complete only up to
+/// the stored watermark.
 pub(crate) fn complete_in_files(db: &Db, safe_point: CommitTs) -> Result<CommitTs, Error> {
     if identity::captured_after(db)?.is_some() {
         return Ok(identity::read_ts(db, meta::WATERMARK)?.max(safe_point));

@@ -1,5 +1,5 @@
-//! Frees the space of deleted entries. The keys of a store rise with time, so its files do not
-//! overlap, and RocksDB by itself only moves them to the last level.
+//! Reclaims the space of deleted entries. Keys increase with time, so SST files do not overlap, and
+//! RocksDB on its own only performs trivial moves to the last level.
 
 use std::sync::atomic::Ordering;
 
@@ -12,15 +12,16 @@ use super::held_files::{ExpiredFile, path_of};
 use super::{Cf, Db};
 use crate::Error;
 
-/// A lookup may read a block of each file in level 0, so compactions wait for at most so many.
+/// Compactions are postponed only up to this many L0 files, because a lookup may read a block from
+/// each of them.
 const MAX_POSTPONED_FILES: u64 = 16;
-/// RocksDB lists the files of all column families at once, which is slow in a large store. Below
-/// this size, the files of prewrites are not worth that.
+/// Below this total size, the SST files of prewrites are not held. Holding them requires listing
+/// the files of all column families, which is slow in a large store.
 const MIN_BACKLOG_BYTES: u64 = 4 * FREEING_STEP_BYTES;
 
 impl Db {
-    /// Stops or resumes RocksDB's own compactions of the `families`, which must be the same in each
-    /// call. They resume in any case once level 0 has many files.
+    /// Pauses or resumes automatic compactions of `families`, which must be the same in every call.
+    /// They resume regardless once L0 has too many files.
     pub(crate) fn postpone_compactions(&self, families: &[Cf], wanted: bool) -> Result<(), Error> {
         let error = db_error("postpone or resume compactions", &self.dir);
         let mut postpones = wanted;
@@ -28,7 +29,7 @@ impl Db {
             let files = self.db.property_int_value_cf(self.family(cf), num_files_at_level(0));
             postpones &= files.map_err(&error)?.unwrap_or(0) < MAX_POSTPONED_FILES;
         }
-        // RocksDB writes a file for each change of an option.
+        // RocksDB writes a new OPTIONS file for every option change.
         if self.postpones_compactions.swap(postpones, Ordering::Relaxed) == postpones {
             return Ok(());
         }
@@ -38,7 +39,8 @@ impl Db {
             .try_for_each(|&cf| self.db.set_options_cf(self.family(cf), &option).map_err(&error))
     }
 
-    /// Ends the running compactions, and refuses all later compactions and flushes. Reads go on.
+    /// Cancels running compactions, and rejects all later compactions and flushes. Reads still
+    /// work.
     pub(crate) fn cancel_compactions(&self) {
         self.db.cancel_all_background_work(false);
     }
@@ -81,13 +83,14 @@ impl Db {
         Ok(ExpiredFile::among(self.files_of(&[cf])?, &self.dir, &[], last_key))
     }
 
-    /// Deletes a file, and frees its space in steps.
+    /// Deletes a file, and frees its space incrementally.
     pub(crate) fn delete_file(&self, cf: Cf, file: &ExpiredFile) -> Result<(), Error> {
         let deleted = self.held_files.delete(&self.db, self.family(cf), file);
         deleted.map_err(db_error("delete an old file", &self.dir))
     }
 
-    /// Lets the compaction after a backlog free the files of its prewrites in steps.
+    /// Holds the SST files of prewrites open, so that their space is freed incrementally when the
+    /// compaction after a backlog deletes them.
     pub(crate) fn hold_backlog(&self) {
         const FAMILIES: [Cf; 2] = [Cf::Bundle, Cf::Pending];
         let size = |cf| self.db.property_int_value_cf(self.family(cf), LIVE_SST_FILES_SIZE).ok()?;
@@ -108,8 +111,8 @@ impl Db {
                 Vec::from_iter(files.iter().filter(|file| file.column_family_name == cf.name()));
             let entries: u64 = own.iter().map(|file| file.num_entries).sum();
             let tombstones: u64 = own.iter().map(|file| file.num_deletions).sum();
-            // Behind a stuck watermark, most entries are alive, and a rewrite would free little.
-            // RocksDB reports no entries for a file whose properties it has not read.
+            // While the watermark is stuck, most entries are live, and a compaction would reclaim
+            // little. RocksDB reports no entries for a file whose properties it has not loaded.
             if !own.is_empty() && 3 * tombstones >= entries {
                 let start = own.iter().filter_map(|file| file.start_key.as_ref()).min();
                 let end = own.iter().filter_map(|file| file.end_key.as_ref()).max();

@@ -1,27 +1,27 @@
-//! Spreads a long compaction over time, so that it leaves disk and processors to the commits.
+//! Rate-limits compactions, so that they leave disk bandwidth and CPU for commits.
 //!
-//! The store's compactions read obsolete entries, and write next to nothing. So the limit applies
-//! to reads. RocksDB does not count those of cursors and lookups. A flush reads only the end of its
-//! new file, and goes first.
+//! The store's compactions read obsolete entries and write almost nothing, so the limit applies to
+//! reads. Reads by iterators and point lookups are not counted. A flush reads only the tail of its
+//! new file, and has priority.
 //!
-//! RocksDB tunes the limit itself, up to [`MAX_BYTES_PER_SECOND`]. It allows half of that just after
-//! a start, and a twentieth after a rest. It adds 5 % for each second in which compactions wait
-//! nearly all the time, so they keep up with a fast writer.
-//! See `GenericRateLimiter::TuneLocked` in
+//! RocksDB auto-tunes the limit, up to [`MAX_BYTES_PER_SECOND`]. It starts at half of that, and
+//! falls to a twentieth when idle. It rises by 5% for each second in which compactions are
+//! throttled nearly all the time, so they keep up with a high write rate. See
+//! `GenericRateLimiter::TuneLocked` in
 //! <https://github.com/facebook/rocksdb/blob/main/util/rate_limiter.cc>.
 
 use librocksdb_sys as ffi;
 use rocksdb::{AsRawPtr as _, Options};
 
 const MAX_BYTES_PER_SECOND: i64 = 400 << 20;
-/// RocksDB hands out bytes once in each period, and tunes the limit after a hundred periods.
+/// RocksDB refills the token bucket once per period, and tunes the limit every 100 periods.
 const REFILL_PERIOD_MICROS: i64 = 10_000;
-/// RocksDB's default: in one of so many periods, a compaction goes before a flush.
+/// RocksDB's default: a compaction takes priority over a flush once in this many periods.
 const FAIRNESS: i32 = 10;
 /// `RateLimiter::Mode::kReadsOnly`.
 const READS_ONLY: i32 = 0;
 
-/// Limits how fast the compactions of a database read.
+/// Limits the read rate of a database's compactions.
 #[allow(unsafe_code, reason = "the crate `rocksdb` can limit only writes")]
 pub(super) fn limit(options: &mut Options) {
     let is_auto_tuned = true;

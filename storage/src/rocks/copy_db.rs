@@ -1,5 +1,5 @@
-//! A second database beside the store, for copies of the data that DDLs have removed. Its failures
-//! do not affect the store.
+//! A separate RocksDB database for saved copies of the data that DDLs have removed. Its failures do
+//! not affect the store.
 //!
 //! ```text
 //! headers   (empty key)                            the owner's position
@@ -7,8 +7,8 @@
 //! pages     commit_ts u64 ‖ job i64 ‖ page u64     one of its pages
 //! ```
 //!
-//! Numbers are big-endian, and values are [`checked`]. Headers change with each page. So they have
-//! their own column family, and the files of pages hardly overlap.
+//! Numbers are big-endian, and values are [`checked`]. A header is updated with every page, so
+//! headers have their own column family, which keeps the SST files of pages from overlapping much.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ const POSITION_KEY: &[u8] = b"";
 /// must be short.
 const MEMTABLE_BYTES: usize = 8 << 20;
 
-/// Names a copy by its DDL.
+/// Identifies a saved copy by its DDL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CopyId {
     /// The commit_ts of the DDL's record.
@@ -51,7 +51,7 @@ impl CopyId {
     }
 }
 
-/// Stores headers and pages, without knowing what they say. A crash keeps a prefix of the writes.
+/// Stores headers and pages as opaque bytes. A crash preserves a prefix of the writes.
 #[derive(Debug)]
 pub struct CopyDb {
     db: DB,
@@ -79,7 +79,7 @@ impl CopyDb {
         })
     }
 
-    /// Changes nothing in `dir`.
+    /// Opens the database without modifying `dir`.
     pub fn open_read_only(dir: &Path) -> Result<Self, Error> {
         let db = DB::open_cf_for_read_only(&db_options(), dir, [HEADERS, PAGES], false);
         let db = db.map_err(db_error("open its copies", dir))?;
@@ -103,13 +103,13 @@ impl CopyDb {
         self.get(PAGES, &id.page_key(page))
     }
 
-    /// What [`CopyDb::set_position`] has got, or 0.
+    /// The position last stored by [`CopyDb::set_position`], or 0.
     pub fn position(&self) -> Result<CommitTs, Error> {
         let bytes = self.get(HEADERS, POSITION_KEY)?.unwrap_or_default();
         Ok(CommitTs::new(bytes.try_into().map_or(0, u64::from_be_bytes)))
     }
 
-    /// Saves how far the owner has looked for DDLs.
+    /// Stores how far the owner has scanned for DDLs.
     pub fn set_position(&self, position: CommitTs) -> Result<(), Error> {
         let value = checked::encode(&position.raw().to_be_bytes());
         self.db.put_cf(self.family(HEADERS), POSITION_KEY, value).map_err(self.failure())
@@ -153,7 +153,7 @@ impl CopyDb {
     }
 
     fn compact(&self, first: &[u8], last: &[u8]) -> Result<(), Error> {
-        // Whole files go first, because that needs no free space.
+        // Delete whole files first, because that needs no free space.
         for file in ExpiredFile::among(self.files_of_pages()?, &self.dir, first, last) {
             self.held_files.delete(&self.db, self.family(PAGES), &file).map_err(self.failure())?;
         }
@@ -167,7 +167,7 @@ impl CopyDb {
             self.db.flush_cf(family).map_err(self.failure())?;
             self.db.compact_range_cf(family, Some(first), Some(last));
         }
-        // A compaction returns no error, but after its failure all writes do.
+        // A manual compaction returns no error, but if it failed, all later writes fail.
         self.write_synced(WriteBatch::default())
     }
 
@@ -208,9 +208,9 @@ impl CopyDb {
 
 fn db_options() -> Options {
     let mut options = Options::default();
-    // Otherwise the few headers would keep the log of all pages.
+    // Otherwise a few unflushed headers would pin the WAL of all pages.
     options.set_max_total_wal_size(4 * MEMTABLE_BYTES as u64);
-    // A sync of the store must not wait for a whole file.
+    // The store's fsyncs must not wait for the writeback of a whole file.
     options.set_bytes_per_sync(1 << 20);
     options.set_wal_bytes_per_sync(1 << 20);
     options.set_max_open_files(64);

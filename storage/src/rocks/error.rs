@@ -1,4 +1,4 @@
-//! Converts RocksDB's errors to ours. Some of them can be distinguished only by their texts.
+//! Converts RocksDB errors to store errors. Some can be distinguished only by their messages.
 
 use std::io;
 use std::path::Path;
@@ -49,7 +49,7 @@ pub(super) fn db_error(action: &'static str, dir: &Path) -> impl Fn(rocksdb::Err
     }
 }
 
-/// Returns a function that converts errors of a file that the store reads or mends itself.
+/// Returns a function that converts I/O errors on a file that the store reads or repairs itself.
 pub(super) fn file_error(path: &Path) -> impl Fn(io::Error) -> Error {
     move |error| Error::Internal {
         action: "check its files",

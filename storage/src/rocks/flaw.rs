@@ -1,5 +1,5 @@
-//! Describes and repairs damage in the files of a database. A writable database is repaired in
-//! place, and a read-only one in a temporary copy.
+//! Describes and repairs corruption (*flaws*) in the files of a database. A writable database is
+//! repaired in place, and a read-only one in a temporary copy.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -21,7 +21,8 @@ pub(super) struct Flaw {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum FlawKind {
-    /// The rest of the file was never synced, and a power failure has lost some of its sectors.
+    /// A torn write: the rest of the file was never synced, and a power failure lost some of its
+    /// sectors.
     TornEnd,
     /// One bit of the byte at `offset` has flipped. The value is the bit's index, 0 to 7.
     FlippedBit(usize),
@@ -66,7 +67,7 @@ impl Flaw {
         Error::Corrupt { position: dir.display().to_string(), problem: self.to_string() }
     }
 
-    /// Mends the file at `path`, which is the flawed one or its copy.
+    /// Repairs the file at `path`, which is the damaged file or a copy of it.
     fn mend(&self, path: &Path) -> io::Result<File> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
         if let FlawKind::FlippedBit(bit) = self.kind {
@@ -96,7 +97,7 @@ impl Flaw {
     }
 }
 
-/// Mends the files of `dir`. If that would lose a durable write, fails and changes nothing.
+/// Repairs the files in `dir`. If that would lose a durable write, fails and changes nothing.
 pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
     if let Some(lost) = flaws.iter().find(|flaw| flaw.loses_writes()) {
         return Err(lost.to_error(dir));
@@ -111,8 +112,8 @@ pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
                 "cutting off writes that a power failure has interrupted"
             );
         } else {
-            // Larger damage can pass for a single bit, and RocksDB deletes the file after recovery.
-            // The suffix keeps the copy from being taken for a file of the database.
+            // Wider corruption can be mistaken for a single-bit error, and RocksDB deletes the file
+            // after recovery. The suffix keeps the backup from being mistaken for a database file.
             let copy = flaw.back_up(0, |name| format!("original-{name}.bak"))?;
             tracing::error!(%flaw, original = %copy.display(), "correcting a flipped bit. Check \
                 the disk and the memory of this machine, and then delete the original");
@@ -127,7 +128,7 @@ pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Makes a temporary directory with mended copies of the flawed files of `dir`, and with links to
+/// Creates a temporary directory with repaired copies of the damaged files in `dir`, and links to
 /// the others.
 pub(super) fn mend_in_copy(dir: &Path, flaws: &[Flaw]) -> Result<TempDir, Error> {
     let parent = std::env::temp_dir();

@@ -1,11 +1,12 @@
-//! Frees the large files that RocksDB deletes in steps, because a sync waits for each step.
+//! Incrementally frees the space of large files that RocksDB deletes, because a concurrent fsync
+//! has to wait while the file system frees blocks.
 //!
-//! RocksDB does not announce a deletion. So the store opens the files that will go next: the
-//! write-ahead logs, the files of prewrites, and those of a step of GC. RocksDB then only removes
-//! their names, and a thread frees their blocks. A file that is not held is freed at once.
+//! RocksDB gives no notice of a deletion, so the store *holds* open the files that will be deleted
+//! next: WAL files, the SST files of prewrites, and those of a GC step. RocksDB then only unlinks
+//! them, and a background thread frees their blocks. A file that is not held is freed all at once.
 //!
-//! RocksDB's `SstFileManager` has steps, too. But its C API fixes them at 64 MiB, and it also
-//! truncates a file that another process is reading.
+//! RocksDB's `SstFileManager` can also delete incrementally, but its C API fixes the step at 64
+//! MiB, and it truncates a file even if another process is reading it.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
@@ -15,15 +16,16 @@ use binlog_fs::HeldFile;
 use parking_lot::Mutex;
 use rocksdb::{ColumnFamily, DB, LiveFile};
 
-/// How often the thread looks for deleted files.
+/// How often the background thread checks for unlinked files.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// With pauses, a slow disk may free less than a fast writer deletes. Then the pauses end.
+/// After this long, the thread stops pausing between steps. With pauses, a slow disk may free space
+/// more slowly than a fast writer deletes files.
 const HURRY_AFTER: Duration = Duration::from_secs(30);
-/// Each needs a descriptor, and the store must still be able to open its own files.
+/// Each held file uses a file descriptor, and the store must still be able to open its own files.
 const MAX_FILES: usize = 96;
-/// The files of a backlog may stay for hours. They leave this many places to the others.
+/// The files of a backlog may be held for hours, so this many slots are reserved for other files.
 const PLACES_FOR_OTHERS: usize = 16;
-/// A flush or a cursor keeps all files that existed when it began, so RocksDB may delete late.
+/// A flush or a cursor pins all files that existed when it began, so RocksDB may defer a deletion.
 const MAX_DELETION_WAIT: Duration = Duration::from_secs(2);
 const DELETION_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -39,8 +41,8 @@ pub(crate) struct ExpiredFile {
 }
 
 impl ExpiredFile {
-    /// Those of the `files` of one column family whose keys are all within `first..=last`, in
-    /// order. Leaves out level 0, where RocksDB deletes no file on request.
+    /// Selects, in order, the `files` of one column family whose keys are all within
+    /// `first..=last`. Excludes L0, whose files RocksDB does not delete on request.
     pub(super) fn among(files: Vec<LiveFile>, dir: &Path, first: &[u8], last: &[u8]) -> Vec<Self> {
         let below_level_0 = files.into_iter().filter(|file| file.level > 0);
         let mut expired = Vec::from_iter(below_level_0.filter_map(|file| {
@@ -58,7 +60,7 @@ type Files = Mutex<Vec<HeldFile>>;
 #[derive(Debug, Default)]
 pub(super) struct HeldFiles {
     files: Arc<Files>,
-    /// Starts with the first large file. False if it could not start.
+    /// The thread is spawned for the first large file. `false` if spawning failed.
     has_thread: OnceLock<bool>,
 }
 
@@ -107,12 +109,12 @@ impl HeldFiles {
     }
 }
 
-/// Takes only one, so that the others still count against the limit.
+/// Takes only one file, so that the others still count against the limit.
 fn take_deleted(files: &Weak<Files>) -> Option<HeldFile> {
     files.upgrade()?.lock().extract_if(.., |file| file.is_deleted()).next()
 }
 
-/// The thread ends with its database.
+/// Spawns the background thread, which exits when the database is closed.
 fn start_thread(files: Weak<Files>) -> bool {
     let free_until_closed = move || {
         while files.strong_count() > 0 {

@@ -1,7 +1,7 @@
 //! Locks a database against a second writer, before RocksDB takes its own lock.
 //!
-//! The store mends files before it opens them. The last write of a running store can look like a
-//! torn write, so a second writer would truncate it.
+//! The store repairs files before it opens them. The last write of a running store can look like a
+//! torn write, which a second writer would truncate.
 
 use std::fs::{File, OpenOptions};
 use std::io;

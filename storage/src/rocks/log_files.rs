@@ -1,9 +1,9 @@
-//! Checks the write-ahead logs, the MANIFEST and CURRENT before RocksDB reads them.
+//! Checks the WAL files, the MANIFEST and CURRENT before RocksDB reads them.
 //!
-//! RocksDB cannot tell a write that a power failure has interrupted from damage to durable bytes:
+//! RocksDB cannot distinguish a torn write from corruption of durable bytes:
 //!
-//! - If a flipped bit raises a length near the end of a file, RocksDB drops all later entries
-//!   without an error.
+//! - If a flipped bit increases a length near the end of a file, RocksDB silently drops all later
+//!   entries.
 //! - If a flipped bit changes the type of an entry, RocksDB may drop the whole file, or hang.
 //! - If a power failure leaves zeros in an entry that was never synced, RocksDB refuses to open the
 //!   database.
@@ -18,7 +18,7 @@ use super::flaw::{Flaw, FlawKind};
 use super::log_entry::{BLOCK_BYTES, Entry, correct_bit};
 use crate::Error;
 
-/// A disk writes a sector completely or not at all.
+/// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 /// A length limit that includes the whole file.
 const WHOLE_FILE: u64 = u64::MAX;

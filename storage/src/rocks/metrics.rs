@@ -19,14 +19,14 @@ const TICKERS: [(&str, Ticker); 9] = [
 ];
 
 impl Db {
-    /// Metrics that only grow, by name.
+    /// Monotonic counters, by name.
     pub(crate) fn counters(&self) -> impl Iterator<Item = (String, u64)> {
         TICKERS
             .iter()
             .map(|(name, ticker)| ((*name).to_owned(), self.options.get_ticker_count(*ticker)))
     }
 
-    /// Metrics that can fall, by name: sizes and states.
+    /// Gauges, by name: sizes and states.
     pub(crate) fn gauges(&self) -> Vec<(String, u64)> {
         let mut gauges = Vec::new();
         for cf in Cf::ALL.into_iter().filter(|cf| self.has_family(*cf)) {

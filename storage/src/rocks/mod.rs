@@ -1,11 +1,11 @@
-//! Wraps RocksDB for the store. Only this folder uses the `rocksdb` crate.
+//! Wraps RocksDB for the store. Only this module uses the `rocksdb` crate.
 //!
 //! [`Db`] opens the database with the options in `settings`, or through `read_only`. Before RocksDB
-//! reads any file, `log_files` and `log_entry` check the write-ahead logs and the MANIFEST, and
-//! `trailer` checks the SST files (the *sorted files*). `flaw` repairs the damage that they find,
-//! while `lock` keeps other writers out. `cursor` iterates over entries, and `sorted_file` exports
-//! and imports standalone SST files. `held_files` frees deleted files in steps. `copy_db` is a
-//! second, independent database.
+//! reads any file, `log_files` and `log_entry` check the WAL and the MANIFEST, and `trailer` checks
+//! the SST files. `flaw` repairs the corruption that they find, while `lock` keeps other writers
+//! out. `cursor` iterates over entries, and `sorted_file` exports and ingests standalone SST files.
+//! `held_files` frees the space of deleted files incrementally. `copy_db` is a second, independent
+//! database.
 
 mod column_family;
 mod compaction;
@@ -47,11 +47,11 @@ pub(crate) use sorted_file::write_sorted_file;
 /// Which failures a write survives once the call has returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Durability {
-    /// The write survives a power failure, because it is synced to the disk.
+    /// The write survives a power failure, because the WAL is synced.
     Synced,
-    /// The write survives the end of the process, because it is in the write-ahead log.
+    /// The write survives a process crash, because it is in the WAL.
     Logged,
-    /// The write is only in a memtable, so it is lost when the process ends.
+    /// The write is only in a memtable, so a process crash loses it.
     Memory,
 }
 
@@ -131,7 +131,7 @@ impl Db {
             .expect("every column family exists since the database was opened")
     }
 
-    /// Whether a column family exists. An old store that is open only for reading may lack one.
+    /// Whether a column family exists. An old store that is opened read-only may be missing one.
     pub(crate) fn has_family(&self, cf: Cf) -> bool {
         self.db.cf_handle(cf.name()).is_some()
     }
@@ -187,14 +187,15 @@ impl Db {
         Ok(iterator.item().map(|(key, value)| (key.to_vec(), value.to_vec())))
     }
 
-    /// Writes the memtables of a column family to a file. Returns once that is durable.
+    /// Flushes the memtables of a column family, and waits until the SST file is durable.
     pub(crate) fn flush(&self, cf: Cf) -> Result<(), Error> {
         let mut options = FlushOptions::default();
         options.set_wait(true);
         self.db.flush_cf_opt(self.family(cf), &options).map_err(db_error("flush", &self.dir))
     }
 
-    /// Lets a flush that makes the write-ahead logs obsolete free them in steps.
+    /// Holds the WAL files open, so that their space is freed incrementally when a flush makes them
+    /// obsolete.
     pub(crate) fn hold_write_ahead_logs(&self) {
         self.held_files.hold(log_files::write_ahead_logs(&self.dir).unwrap_or_default());
     }
@@ -229,8 +230,7 @@ impl Db {
     }
 }
 
-/// Returns the flaws of a database that RocksDB would overlook, or on which it would fail, hang or
-/// crash.
+/// Returns the corruption that RocksDB would overlook, or on which it would fail, hang or crash.
 fn find_flaws(dir: &Path) -> Result<Vec<Flaw>, Error> {
     let mut flaws = log_files::find_flaws(dir)?;
     flaws.extend(trailer::find_flaws(&log_files::list(dir, |name| name.ends_with(".sst"))?));

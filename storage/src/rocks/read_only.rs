@@ -1,4 +1,4 @@
-//! Opens a database only for reading, even if some of its files are damaged.
+//! Opens a database read-only, even if some of its files are damaged.
 
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
@@ -17,8 +17,8 @@ use crate::Error;
 pub(crate) struct DamageReport {
     /// Descriptions of the damage that caused no data loss.
     pub(crate) harmless: Vec<String>,
-    /// The first lost entry of the write-ahead log. The database lacks all writes from there on,
-    /// except the writes that were flushed.
+    /// The first lost WAL entry. All writes from there on are missing, except those that were
+    /// flushed.
     pub(crate) lost_writes: Option<String>,
     /// Whether a flush has begun after the lost entry. Some column families then have later writes
     /// than others.
@@ -26,8 +26,8 @@ pub(crate) struct DamageReport {
 }
 
 impl Db {
-    /// Opens the database in `dir`, and changes nothing there. If a sorted file cannot be opened,
-    /// only the reads that need it fail.
+    /// Opens the database in `dir` without modifying it. If an SST file cannot be opened, only the
+    /// reads that need it fail.
     pub(crate) fn open_read_only(
         dir: &Path,
         settings: &DbSettings,
@@ -46,7 +46,7 @@ impl Db {
             open(read_dir, settings, options).map_err(db_error("open its files for reading", dir))
         };
         let db = match open(&options) {
-            // If RocksDB cannot parse a sorted file, it may only say that the MANIFEST "may be
+            // If RocksDB cannot parse an SST file, it may report only that the MANIFEST "may be
             // corrupted".
             Err(error)
                 if [".sst", "may be corrupted"]

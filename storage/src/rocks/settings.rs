@@ -1,4 +1,4 @@
-//! Sets the options of RocksDB, and explains them.
+//! The RocksDB options, and the reason for each.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,11 +18,11 @@ const WINDOW_BITS: i32 = -14;
 /// The fastest level of zstd.
 const FASTEST_ZSTD_LEVEL: i32 = 1;
 
-/// The block cache of each column family but `log`. RocksDB's default is 32 MiB, which one backlog
-/// would fill for good with prewrites that nobody reads again.
+/// The block cache size of each column family except `log`. RocksDB's default is 32 MiB, which a
+/// single backlog would permanently fill with prewrites that are never read again.
 const SMALL_CACHE_BYTES: usize = 2 << 20;
 
-/// Settings that differ between stores.
+/// Options that differ between stores.
 pub(crate) struct DbSettings {
     /// The size of a file of the column family `log`.
     pub(crate) log_file_bytes: usize,
@@ -46,9 +46,9 @@ impl DbSettings {
     }
 
     pub(super) fn db_options(&self) -> Options {
-        // A flush or a compaction waits for each of its `bytes_per_sync`. Otherwise it can fill the
-        // disk's queue with a whole file, and the next commit waits behind that file. The `rocksdb`
-        // crate has no setter for this.
+        // Make flushes and compactions wait for the writeback of each `bytes_per_sync` chunk.
+        // Otherwise they can fill the disk queue with a whole file, and the next commit waits
+        // behind it. The `rocksdb` crate has no setter for this.
         let mut options = Options::default()
             .get_options_from_string("strict_bytes_per_sync=true")
             .expect("RocksDB has this option");
@@ -65,9 +65,11 @@ impl DbSettings {
         options.set_max_total_wal_size(64 << 30);
         options.set_max_background_jobs(4);
         compaction_speed::limit(&mut options);
-        // Otherwise the last reader of a memtable or a file frees it, and that may be the writer.
+        // Otherwise the thread that drops the last reference to a memtable or a file frees it, and
+        // that may be the writer.
         options.set_avoid_unnecessary_blocking_io(true);
-        // Concurrent writes are rare and never share a memtable, so do not optimize for them.
+        // Only a few threads write, mostly to different column families, so do not optimize for
+        // concurrent writes.
         options.set_allow_concurrent_memtable_write(false);
         options.set_enable_write_thread_adaptive_yield(false);
         // Sync new files in small steps. Otherwise a sync of the write-ahead log would wait for a
@@ -77,8 +79,8 @@ impl DbSettings {
         // each cursor.
         options.set_advise_random_on_open(false);
         options.set_max_open_files(512);
-        // A start replays the whole MANIFEST. RocksDB raises this limit by itself to six times the
-        // size of a new one (`max_manifest_space_amp_pct`).
+        // Opening the database replays the whole MANIFEST. RocksDB automatically raises this limit
+        // to six times the size of a fresh one (`max_manifest_space_amp_pct`).
         options.set_max_manifest_file_size(16 << 20);
         options.set_max_log_file_size(16 << 20);
         options.set_keep_log_file_num(4);
@@ -121,8 +123,8 @@ impl DbSettings {
                 options.set_bottommost_compression_type(DBCompressionType::Zstd);
                 options.set_target_file_size_base(self.log_file_bytes.max(1 << 20) as u64);
                 options.set_level_zero_file_num_compaction_trigger(2);
-                // RocksDB must not rewrite files for their age. It cannot know whether a hold or a
-                // slow drainer keeps their records. GC compacts what is purged.
+                // Disable age-based compactions: RocksDB cannot know whether a hold or a slow
+                // drainer retains a file's records. GC compacts the purged ranges itself.
                 options.set_periodic_compaction_seconds(0);
                 options.set_ttl(0);
                 table.set_block_size(32 << 10);

@@ -45,11 +45,11 @@ pub(super) fn find_flaws(paths: &[PathBuf]) -> Vec<Flaw> {
     })
 }
 
-/// Returns the flaw of the sorted file at `path`.
+/// Returns the corruption in the SST file at `path`, if any.
 ///
-/// Returns `None` also if the file cannot be read, or does not end with [`MAGIC`], because a
-/// running pump may be writing or deleting it. If such a file is damaged, RocksDB fails only the
-/// reads that need it.
+/// Also returns `None` if the file cannot be read or does not end with [`MAGIC`], because a running
+/// pump may be writing or deleting it. If such a file is damaged, RocksDB fails only the reads that
+/// need it.
 pub(super) fn find_flaw(path: &Path) -> Option<Flaw> {
     let mut trailer = Trailer::read(path).ok()?;
     if !trailer.is_finished() || trailer.is_intact() {
@@ -57,7 +57,7 @@ pub(super) fn find_flaw(path: &Path) -> Option<Flaw> {
     }
     Some(match trailer.suspect_bits()[..] {
         [bit] => Flaw::flipped_bit(path, bit),
-        // A wrong guess between two bits would hide the damage behind a matching checksum.
+        // With several candidate bits, a wrong guess would hide the damage behind a valid checksum.
         _ => Flaw { path: path.to_owned(), offset: 0, kind: FlawKind::DamagedTrailer },
     })
 }

@@ -10,14 +10,14 @@ use crate::format::meta::{self, Feature};
 use crate::rocks::Cf;
 
 impl Store {
-    /// The commit_ts after which the capture began. `None`: this is a store of binlogs.
+    /// The commit_ts after which the capture began; `None` in binlog mode.
     pub fn captured_after(&self) -> Option<CommitTs> {
         self.shared().identity.captured_after
     }
 
     /// The commit_ts up to which captured records survive a crash; at most the watermark. The pump
-    /// captures later ones again, so TiKV must keep all versions above this. Meaningless in a store
-    /// of binlogs.
+    /// recaptures later records, so TiKV must retain all versions above it. Meaningless in binlog
+    /// mode.
     pub fn stored_watermark(&self) -> CommitTs {
         self.shared().stored_watermark()
     }
@@ -85,14 +85,14 @@ impl Store {
         written.map_err(|error| shared.health.poison(&error))
     }
 
-    /// Begins to store captured records above `after`.
+    /// Starts storing captured records above `after`.
     ///
-    /// Usually, `after` is the [watermark](Store::watermark). If it is higher, the records in
-    /// between become a gap. Deletes what an earlier capture has written above the watermark: it
-    /// may be incomplete. There must be only one writer at a time.
+    /// Usually, `after` is the [watermark](Store::watermark). If it is higher, the range in between
+    /// becomes a gap. Anything that an earlier capture wrote above the watermark is deleted,
+    /// because it may be incomplete. There must be only one writer at a time.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if `after` is below the watermark, or if this is a store of binlogs.
+    /// [`Error::Invalid`] if `after` is below the watermark, or if the store is in binlog mode.
     /// [`Error::Poisoned`], [`Error::ReadOnly`], [`Error::Closed`].
     pub fn capture_after(&self, after: CommitTs) -> Result<CaptureWriter, Error> {
         CaptureWriter::begin(self.clone(), after)
@@ -111,7 +111,7 @@ impl Store {
             reply: sender,
         };
         self.shared().queue.push(command).map_err(|_| Error::Closed)?;
-        // If there is no reply, the writer thread has ended.
+        // If there is no reply, the writer thread has exited.
         receiver.recv().unwrap_or_else(|_| self.shared().health.check().and(Err(Error::Closed)))
     }
 }

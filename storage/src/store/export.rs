@@ -1,5 +1,5 @@
-//! Copies the records of a range into a file, and reads such files without the store that wrote
-//! them.
+//! Exports the records of a range to an SST file, and reads such files independently of the store
+//! that wrote them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -34,19 +34,20 @@ pub struct Origin {
     pub captured_after: Option<CommitTs>,
 }
 
-/// The records of an exported file. Its directory is deleted when this value and its scans are
-/// gone.
+/// The records of an exported file. Its directory is deleted once this value and all its scans are
+/// dropped.
 #[derive(Clone, Debug)]
 pub struct ImportedRecords {
     shared: Arc<Shared>,
 }
 
 impl ImportedRecords {
-    /// Opens a file of [`Store::export`], which must be in `dir`. The store `origin` must have
-    /// written it for `range`.
+    /// Opens a file written by [`Store::export`], which must be in `dir`. The store `origin` must
+    /// have written it for `range`.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] if the file is cut off, or has other records. A scan finds other damage.
+    /// [`Error::Corrupt`] if the file is truncated, or contains other records. Other corruption is
+    /// detected by a scan.
     pub fn open(dir: TempDir, file: &Path, origin: Origin, range: Range) -> Result<Self, Error> {
         let db = Db::open(dir.path(), &settings())?;
         db.ingest(file)?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Store;
 
 impl Store {
-    /// The metrics of [`Store::metrics`] that only grow, counted since the store was opened.
+    /// The monotonic counters among [`Store::metrics`], counted since the store was opened.
     pub fn counters(&self) -> Vec<(String, u64)> {
         let mut counters = self.shared().counters.values();
         if let Ok(db) = self.shared().db() {
@@ -58,8 +58,8 @@ impl Store {
                 ["rocksdb_wal_bytes", "rocksdb_flush_write_bytes", "rocksdb_compact_write_bytes"];
             let written: u64 = write_metrics.into_iter().map(value_of).sum();
             let payload = shared.counters.payload_bytes.get().max(1);
-            // Bytes written by RocksDB per 1000 bytes of payload. Excludes the unused parts of
-            // synced pages.
+            // Write amplification: bytes written by RocksDB per 1000 bytes of payload. Excludes the
+            // unused parts of synced pages.
             metrics.push((
                 "write_amplification_permille".to_owned(),
                 written.saturating_mul(1000) / payload,

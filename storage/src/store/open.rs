@@ -1,4 +1,4 @@
-//! Opens a store: for writing, or only for reading.
+//! Opens a store, read-write or read-only.
 
 use std::fs;
 use std::io;
@@ -44,7 +44,7 @@ fn create_dir(dir: &Path) -> io::Result<()> {
     binlog_fs::sync_dir(&dir.join(".."))
 }
 
-/// Finds out why RocksDB cannot open a database for writing.
+/// Diagnoses why RocksDB cannot open a database for writing.
 fn explain_open_error(error: Error, dir: &Path, settings: &DbSettings) -> Error {
     if !matches!(error, Error::Internal { .. } | Error::Corrupt { .. }) {
         return error;
@@ -52,8 +52,8 @@ fn explain_open_error(error: Error, dir: &Path, settings: &DbSettings) -> Error 
     let Ok((db, damage)) = Db::open_read_only(dir, settings) else {
         return error;
     };
-    // A later format may have more column families. RocksDB then opens the database only for
-    // reading.
+    // A later format may have more column families, in which case RocksDB can only open the
+    // database read-only.
     if let Err(newer @ Error::NewerFormat { .. }) = StoreIdentity::read(&db, dir) {
         return newer;
     }
@@ -71,8 +71,8 @@ enum IfUnresolved {
 }
 
 impl Store {
-    /// Opens the store in `dir` for writing, and recovers what the last process left. Creates the
-    /// store if there is none.
+    /// Opens the store in `dir` for writing, and runs crash recovery. Creates the store if it does
+    /// not exist.
     ///
     /// # Errors
     /// [`Error::Locked`] if another process has the store open, [`Error::WrongCluster`],

@@ -1,4 +1,4 @@
-//! Writes binlogs, and moves the watermark, up to which readers get records.
+//! Writes binlogs, and advances the watermark, up to which records are visible to readers.
 
 use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
@@ -90,8 +90,8 @@ impl Store {
         self.shared().pairing.lock().report_rollback(start_ts, self.shared().clock.monotonic())
     }
 
-    /// Flushes everything to files. The store also flushes automatically. Call this in tests, or
-    /// before copying the directory.
+    /// Flushes all memtables to SST files. The store also flushes automatically, so call this only
+    /// in tests, or before copying the directory.
     ///
     /// # Errors
     /// [`Error::Poisoned`] if a durable write fails, [`Error::ReadOnly`], [`Error::Closed`].
@@ -99,7 +99,7 @@ impl Store {
         self.shared().writable_db()?;
         let (sender, receiver) = sync_channel(1);
         self.shared().queue.push(WriterCommand::Flush(sender)).map_err(|_| Error::Closed)?;
-        // If there is no reply, the writer thread has ended.
+        // If there is no reply, the writer thread has exited.
         receiver.recv().unwrap_or_else(|_| self.shared().health.check().and(Err(Error::Closed)))
     }
 }

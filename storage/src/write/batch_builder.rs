@@ -1,5 +1,5 @@
-//! Builds a batch: compares each write with earlier binlogs of its transaction, and adds what is
-//! new.
+//! Builds a batch: validates each write against the earlier binlogs of its transaction, and adds it
+//! unless it is a duplicate.
 
 use binlog_types::{CommitTs, StartTs};
 use bytes::Bytes;
@@ -280,7 +280,7 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         Ok(())
     }
 
-    /// Handles a commit at or below the watermark: the client has repeated it, or it is late.
+    /// Handles a commit at or below the watermark, which is either a retry or a late commit.
     fn add_old_commit(
         &mut self,
         start_ts: StartTs,
@@ -290,7 +290,7 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
     ) -> WriteResult {
         let key = LogKey { commit_ts, start_ts, fragment: 0 }.encode();
         let db = self.db;
-        // Unlock the pairing state during this read from the disk.
+        // Unlock the pairing state during the disk read.
         let is_in_log = MutexGuard::unlocked(&mut self.pairing, || {
             db.get(Cf::Log, &key).map(|value| value.is_some())
         })?;
@@ -414,7 +414,8 @@ pub(super) fn check_transaction_limit(shared: &Shared, pairing: &Pairing) -> Res
         return Err(Error::TooFarAhead { commits: commits_ahead, oracle_ts: pairing.oracle_ts() });
     }
     let oldest = pairing.unresolved(1, shared.clock.monotonic());
-    // If every prewrite has an outcome, this batch moves the watermark, which makes room.
+    // If every prewrite has an outcome, the watermark can advance after this batch, which makes
+    // room.
     oldest.first().map_or(Ok(()), |oldest| {
         Err(Error::WatermarkStuck { oldest: oldest.start_ts, age: oldest.age, transactions })
     })

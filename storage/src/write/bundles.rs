@@ -1,12 +1,12 @@
-//! Counts how many entries of each bundle are still needed, and deletes a bundle when none is.
+//! Reference-counts the entries of each bundle, and deletes a bundle once all are obsolete.
 //!
-//! A bundle holds the small prewrites and the commits of a batch. Until it is deleted, a
-//! *tombstone* beside the bundle marks each prewrite in it that is already obsolete. Recovery
-//! treats such a prewrite as deleted. Commits need no tombstones: if a commit has no prewrite after
-//! a restart, the writer checks whether its record is already in `log`.
+//! A bundle holds the small prewrites and the commits of a batch. Until it is deleted, each
+//! obsolete prewrite in it is marked by a *tombstone*, a separate entry that follows the bundle.
+//! Recovery treats such a prewrite as deleted. Commits need no tombstones: if a commit has no
+//! prewrite after a restart, the writer checks whether its record is already in `log`.
 //!
-//! A tombstone applies to one bundle only. If a client repeats the prewrite of a resolved
-//! transaction, the repeated prewrite is in a later bundle, and the tombstone does not delete it.
+//! A tombstone applies to one bundle only. If a client resends the prewrite of a resolved
+//! transaction, the duplicate goes into a later bundle, where the tombstone does not affect it.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ struct Bundle {
     tombstones: Vec<StartTs>,
     /// Obsolete commits, ascending.
     obsolete_commits: Vec<StartTs>,
-    /// Whether the writer still adds entries.
+    /// Whether the writer is still adding entries.
     is_open: bool,
 }
 
@@ -71,7 +71,7 @@ fn merge_new(mut starts: Vec<StartTs>, known: &mut Vec<StartTs>) -> Vec<StartTs>
     starts
 }
 
-/// Which entries of all bundles are needed. This is only in memory, and recovery rebuilds it.
+/// Tracks the live entries of all bundles. This state is not persisted; recovery rebuilds it.
 #[derive(Debug, Default)]
 pub(crate) struct Bundles {
     bundles: BTreeMap<BundleId, Bundle>,

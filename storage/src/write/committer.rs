@@ -1,4 +1,4 @@
-//! Stores a batch of writes: checks them, syncs them, and acknowledges them.
+//! Group commit: validates a batch of writes, syncs it, and acknowledges the writes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -105,7 +105,7 @@ impl Committer {
 
     fn put_watermark(&mut self, batch: &mut Batch<'_>) {
         let watermark = self.shared.watermark();
-        // The flusher stores the watermark of captured records, after they are in a file.
+        // In capture mode, the flusher stores the watermark once the records are in an SST file.
         if watermark > self.stored_watermark && !self.shared.is_captured() {
             batch.put(
                 Cf::Meta,

@@ -37,8 +37,8 @@ use crate::shared::Shared;
 use crate::write::bundles::{self, ObsoleteEntries};
 use crate::write::copier::DeleteAfterFlush;
 
-/// RocksDB writes one batch at a time, so commits wait for each batch of deletions. This is about
-/// 400 of them.
+/// RocksDB writes one batch at a time, so commits wait for each batch of deletions. This size holds
+/// about 400 deletions.
 const DELETION_BATCH_BYTES: usize = 4 << 10;
 
 /// What to do in one cycle.
@@ -73,8 +73,9 @@ pub(super) fn run_cycle(shared: &Shared, db: &Db, cycle: &Cycle) -> Result<(), E
         shared.set_stored_watermark(*watermark);
     }
     delete_prewrites_and_markers(shared, db, deletions)?;
-    // During a backlog, each new file has deletions of its oldest entries, and new entries. So the
-    // file overlaps all others, and a compaction would rewrite the backlog just before its deletion.
+    // During a backlog, each new SST file contains both new entries and tombstones for the oldest
+    // ones. It therefore overlaps all other files, and a compaction would rewrite the backlog just
+    // before it is deleted.
     db.postpone_compactions(&[Cf::Bundle, Cf::Pending], *has_backlog)?;
     if *flush_others {
         failpoints.hit(FailPoint::BeforeOtherFlushes)?;
@@ -105,7 +106,8 @@ fn delete_prewrites_and_markers(
         obsolete.add_commit(one.start_ts, one.marker_location);
     })?;
     shared.failpoints().hit(FailPoint::BeforeBundleDeletions)?;
-    // Bundles go in their order, so a commit that has overtaken its prewrite would go first.
+    // Bundles are deleted in id order, so a commit that overtook its prewrite would be deleted
+    // first. In that case, use a single atomic batch.
     let has_early_commit = deletions.iter().any(|one| {
         matches!((one.marker_location, one.location),
             (MarkerLocation::Bundle(commit), PrewriteLocation::Bundle(prewrite)) if commit < prewrite)

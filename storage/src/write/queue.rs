@@ -1,6 +1,6 @@
-//! Passes commands to the writer thread.
+//! The command queue of the writer thread.
 //!
-//! The writer takes all commands at once. So it locks the queue once for each batch, not for each
+//! The writer dequeues all commands at once, so it locks the queue once per batch, not once per
 //! write.
 
 use std::collections::VecDeque;
@@ -27,7 +27,7 @@ pub(crate) enum WriterCommand {
     Advance,
     /// Forget the gaps at or below this commit_ts, the new safe point.
     ForgetGaps(CommitTs),
-    /// Flush everything to files, and send the result.
+    /// Flush all memtables, and send the result.
     Flush(SyncSender<Result<(), Error>>),
 }
 
@@ -115,17 +115,17 @@ impl Queue {
     }
 }
 
-/// Decides how long the writer waits for more writes before it syncs a batch.
+/// Decides how long the writer delays a group commit to collect more writes.
 ///
-/// Clients that were just acknowledged often write again at once. Waiting for them doubles the
-/// batch and halves the number of syncs. The writer waits until the queue holds as many writes as
-/// were last in flight. The wait is limited to the duration of two to six syncs, and to 4 ms. After
-/// repeated timeouts, the writer stops waiting for up to 62 batches.
+/// Clients that were just acknowledged often write again immediately. Waiting for them doubles the
+/// batch size and halves the number of fsyncs. The writer waits until the queue holds as many
+/// writes as were last in flight, but no longer than two to six fsyncs take, and at most 4 ms.
+/// After repeated timeouts, it backs off and skips the wait for up to 62 batches.
 #[derive(Debug, Default)]
 pub(crate) struct GroupCommitWait {
     last_batch_writes: usize,
     pub(crate) last_sync_duration: Duration,
-    /// How many waits in a row have timed out.
+    /// The number of consecutive waits that have timed out.
     recent_timeouts: u32,
     /// How many batches to take without waiting.
     batches_to_skip: u32,
@@ -153,7 +153,7 @@ impl GroupCommitWait {
             self.batches_to_skip -= 1;
             return WaitPlan { in_flight, max_wait: None };
         }
-        // The more writes share a sync, the longer it pays to wait.
+        // The more writes share an fsync, the longer it pays to wait.
         let syncs = u32::try_from(in_flight / 10).unwrap_or(u32::MAX).clamp(2, 6);
         let max_wait = (syncs * self.last_sync_duration).min(Self::MAX_WAIT);
         WaitPlan { in_flight, max_wait: Some(max_wait) }
