@@ -1,6 +1,6 @@
-//! Makes up the change feed of a TiKV. All transactions commit in two phases.
+//! Generates a synthetic TiKV change feed. All transactions use two-phase commit.
 //!
-//! Several tables have a region each, so a client gets only the tables that it has subscribed.
+//! Each table has its own region, so a client receives only the tables that it has subscribed to.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use rand::{Rng as _, SeedableRng as _};
 const DATABASE: i64 = 2;
 const FIRST_TABLE_ID: u64 = 10;
 const TABLE_ROWS: u64 = 10_000_000;
-/// The total size of the different values. With less, the store would compress better than with
+/// The total size of the distinct values. With a smaller pool, the data would compress better than
 /// real rows.
 const POOL_BYTES: usize = 16 << 20;
 const ROWS_PER_MESSAGE: usize = 200;
@@ -134,7 +134,7 @@ impl Feed {
         self.updates_across(1, transactions, rows)
     }
 
-    /// Like [`Self::updates`]. The rows of a transaction are in `tables` neighbouring tables.
+    /// Like [`Self::updates`], but each transaction spans `tables` adjacent tables.
     pub(crate) fn updates_across(
         &mut self,
         tables: u64,

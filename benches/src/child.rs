@@ -121,8 +121,8 @@ impl Pump {
         self.reap()
     }
 
-    /// Like [`Self::stop`]. Returns what the pump used since `meter` started, including the work to
-    /// bring all data into files.
+    /// Like [`Self::stop`]. Returns the pump's resource usage since `meter` started, including the
+    /// final flush.
     pub(crate) fn stop_metered(mut self, meter: &Meter) -> anyhow::Result<Usage> {
         self.terminate()?;
         let deadline = Instant::now() + STOP;

@@ -1,5 +1,5 @@
-//! Concurrent writers, which all benchmarks use that write to a store. Their commits arrive out of
-//! order, as from TiDB.
+//! Concurrent writers, shared by all benchmarks that write to a store. Their commits arrive out of
+//! order, as TiDB's do.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -99,7 +99,7 @@ pub(crate) fn run_writers(
     Ok(Written { transactions, bytes })
 }
 
-/// Runs a benchmark that only writes. It ends when everything is in files and the store is closed.
+/// Runs a write-only benchmark. It ends when everything is flushed and the store is closed.
 pub(crate) fn fill(
     name: &'static str,
     session: &Session,

@@ -1,4 +1,4 @@
-//! Records how long operations take: over the whole benchmark, and for each second.
+//! Records operation latencies, both overall and per second.
 
 use std::time::{Duration, Instant};
 
@@ -72,7 +72,7 @@ impl Latencies {
         (percentiles(&totals.all), totals.seconds.iter().map(second).collect())
     }
 
-    /// The percentiles between two moments, rounded to whole seconds.
+    /// The percentiles between two instants, rounded to whole seconds.
     pub(crate) fn between(&self, from: Instant, to: Instant) -> Percentiles {
         let second = |at: Instant| at.saturating_duration_since(self.begun).as_secs() as usize;
         let mut all = histogram(3);
@@ -89,7 +89,8 @@ impl Latencies {
 pub(crate) struct Recorder<'a> {
     latencies: &'a Latencies,
     second: usize,
-    /// In microseconds. To add a whole histogram each second would itself delay the operations.
+    /// Raw samples in microseconds. Merging a whole histogram every second would itself delay the
+    /// operations.
     current: Vec<u64>,
 }
 

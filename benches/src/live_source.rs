@@ -24,7 +24,7 @@ pub(crate) struct LiveSource {
     pub(crate) pump_address: String,
     pump_flags: Vec<String>,
     pub(crate) programs: TidbPrograms,
-    /// Has the pump's store, and room for other files.
+    /// Holds the pump's store and scratch files.
     pub(crate) folder: TempDir,
 }
 

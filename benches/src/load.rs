@@ -1,4 +1,4 @@
-//! Concurrent writers, their timestamps and how much they write.
+//! Load generation: writer threads, their timestamps and their quotas.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -34,7 +34,7 @@ impl Oracle {
     }
 }
 
-/// How many transactions, or until when, one writer still has to write.
+/// A writer's remaining work, as a number of transactions or a deadline.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Quota {
     left: u64,

@@ -1,5 +1,5 @@
-//! Draws SVG plots: one with the latencies of all benchmarks, and one for each benchmark with its
-//! rate and p99 over time. A long run also draws its course.
+//! Draws SVG plots: one with the latencies of all benchmarks, and one per benchmark with its
+//! throughput and p99 over time. A long run also gets a timeline (its *course*).
 
 use std::fs;
 use std::ops::Range;
@@ -105,14 +105,14 @@ fn line(
     Ok(())
 }
 
-/// One chart of a course.
+/// One chart of a timeline.
 pub(crate) struct Panel {
     pub(crate) caption: &'static str,
     pub(crate) is_logarithmic: bool,
     pub(crate) lines: Vec<(&'static str, Vec<(f64, f64)>)>,
 }
 
-/// Draws `panels` below each other, over `minutes`. Shades and names the `marks`.
+/// Draws `panels` stacked vertically, over `minutes`. Shades and labels the `marks`.
 pub(crate) fn draw_course(
     path: &Path,
     minutes: f64,

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 
-/// What a process used between two moments.
+/// The resource usage of a process over an interval.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Usage {
     /// Wall-clock time.
@@ -119,7 +119,7 @@ fn cpu_by_thread(pid: Option<u32>) -> anyhow::Result<BTreeMap<String, f64>> {
     Ok(seconds)
 }
 
-/// Whether a child process has ended. Before somebody waits for it, its figures can still be read.
+/// Whether a child process has exited. Its statistics stay readable until it is reaped.
 pub(crate) fn has_ended(pid: u32) -> anyhow::Result<bool> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))
         .context("read the state of a child process")?;
@@ -136,7 +136,7 @@ pub(crate) fn peak_bytes(pid: Option<u32>) -> anyhow::Result<u64> {
     Ok(counters(pid)?.peak)
 }
 
-/// The bytes that this process and its ended children have read, also from the page cache.
+/// The bytes read by this process and its exited children, including page cache hits.
 pub(crate) fn read_bytes() -> anyhow::Result<u64> {
     let counters = fs::read_to_string("/proc/self/io")?;
     let bytes = counters.lines().find_map(|line| line.strip_prefix("rchar: "));

@@ -1,4 +1,4 @@
-//! Runs the program reparo of the same build, and measures it.
+//! Runs and measures the reparo binary of the same build.
 
 use std::io::{Seek as _, read_to_string};
 use std::path::{Path, PathBuf};
@@ -56,7 +56,7 @@ async fn usage_at_end(pid: u32) -> anyhow::Result<Usage> {
     loop {
         let has_ended = process::has_ended(pid)?;
         let usage = meter.usage()?;
-        // A process that has ended has no peak any more.
+        // A process that has exited no longer reports its peak memory.
         peak = usage.peak.max(peak);
         if has_ended {
             return Ok(Usage { peak, ..usage });

@@ -26,11 +26,11 @@ pub(crate) struct Report {
     pub(crate) latency_micros: Option<Percentiles>,
     pub(crate) cpu_micros_per_op: f64,
     cpu_seconds: f64,
-    /// Bytes that the process wrote for each byte of payload. `None` if it wrote nothing, or if the
+    /// Bytes written by the process per byte of payload. `None` if it wrote nothing, or if the
     /// benchmark has no payload.
     pub(crate) written_per_payload_byte: Option<f64>,
     peak_memory_mb: f64,
-    /// The figures that only this benchmark has, by name.
+    /// Benchmark-specific results, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) figures: BTreeMap<String, f64>,
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -84,13 +84,13 @@ impl Report {
         self
     }
 
-    /// Adds a figure that only this benchmark has.
+    /// Adds a benchmark-specific result.
     pub(crate) fn with(mut self, name: impl Into<String>, value: f64) -> Self {
         self.figures.insert(name.into(), value);
         self
     }
 
-    /// Adds the CPU time for an operation of each busy thread.
+    /// Adds the CPU time per operation of each busy thread.
     pub(crate) fn with_cpu_of_threads(mut self, seconds: BTreeMap<String, f64>) -> Self {
         for (thread, cpu) in seconds {
             let micros = cpu * 1e6 / self.operations.max(1) as f64;
@@ -108,7 +108,7 @@ impl Report {
         self
     }
 
-    /// The common figures and those that only this benchmark has, by name.
+    /// The common and the benchmark-specific results, by name.
     pub(crate) fn all_figures(&self) -> impl Iterator<Item = (String, f64)> {
         let common = [
             ("ops/s", Some(self.ops_per_second)),
@@ -128,13 +128,13 @@ impl Report {
         if self.payload_bytes > 0 { self.mb_per_second } else { self.ops_per_second }
     }
 
-    /// Adds the speed of this benchmark divided by that of its baseline.
+    /// Adds the throughput of this benchmark relative to its baseline.
     pub(crate) fn add_ratio_to(&mut self, baseline: &Report) {
         self.figures.insert(format!("speed/{}", baseline.name), self.speed() / baseline.speed());
     }
 
-    /// For a baseline that runs after the benchmark: adds the speed of the benchmark divided by
-    /// that of this baseline.
+    /// For a baseline that runs after its benchmark: adds the throughput of the benchmark relative
+    /// to this baseline.
     pub(crate) fn add_ratio_of(&mut self, benchmark: &Report) {
         self.figures
             .insert(format!("speed of {}/this", benchmark.name), benchmark.speed() / self.speed());

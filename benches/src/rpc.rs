@@ -31,8 +31,8 @@ pub(crate) struct Target {
     pub(crate) pid: Option<u32>,
 }
 
-/// Hands out timestamps that lie 2 ms ahead of the clock. So they are above all timestamps that the
-/// pump has fetched from an oracle on this machine, as those of a new commit must be.
+/// Issues timestamps 2 ms ahead of the clock. This puts them above every timestamp that the pump
+/// has fetched from an oracle on this machine, as a new commit requires.
 pub(crate) struct WallOracle {
     clock: ClockHandle,
     last: AtomicU64,
@@ -87,7 +87,7 @@ pub(crate) struct Calls {
     pub(crate) after: u64,
     /// Measures the server, or this process if the server's process id is not known.
     pub(crate) meter: Meter,
-    /// Up to the last answer.
+    /// Resource usage up to the last response.
     usage: Usage,
     transactions: u64,
     payload: u64,

@@ -1,5 +1,6 @@
-//! Lets transactions arrive at a fixed rate, whatever the pump does. A client that waits for each
-//! answer would send less during a stall, and so hide it from the percentiles.
+//! An open-loop load: transactions arrive at a fixed rate, whatever the pump does. A client that
+//! waits for each response would send less during a stall, and hide it from the percentiles
+//! (coordinated omission).
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +9,7 @@ use tokio::sync::{Mutex, mpsc};
 /// The transactions of one tick are due together.
 const TICK: Duration = Duration::from_millis(1);
 
-/// The moments at which transactions are due. All writers share it.
+/// The times at which transactions are due, shared by all writers.
 pub(crate) struct Schedule(Mutex<mpsc::UnboundedReceiver<Instant>>);
 
 impl Schedule {

@@ -42,7 +42,7 @@ impl Session {
         Ok(dir)
     }
 
-    /// A program beside `--pump`, or else beside this one.
+    /// The path of a binary in the directory of `--pump`, or else in that of this binary.
     pub(crate) fn program(&self, name: &str) -> anyhow::Result<PathBuf> {
         match &self.options.pump {
             Some(pump) if name == "pump" => Ok(pump.clone()),
@@ -80,14 +80,14 @@ impl Session {
         self.written.map_or((0, self.options.num), |written| (written.after, written.transactions))
     }
 
-    /// Stops the pump that this program started, if any, so that all its data is in files. Returns
-    /// what the pump used since `meter` started. The next call of [`Self::connect_pump`] starts it
-    /// again.
+    /// Stops the pump that this program started, if any, so that all its data is flushed. Returns
+    /// the pump's resource usage since `meter` started. The next call of [`Self::connect_pump`]
+    /// restarts it.
     pub(crate) fn stop_pump(&mut self, meter: &Meter) -> anyhow::Result<Option<Usage>> {
         self.pump.take().map(|pump| pump.stop_metered(meter)).transpose()
     }
 
-    /// Prints a line for people: nothing with `--json`.
+    /// Prints a human-readable line, unless `--json` is set.
     pub(crate) fn print(&self, line: &str) {
         if !self.options.json {
             report::print(line);

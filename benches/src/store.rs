@@ -10,7 +10,7 @@ use parking_lot::{Condvar, Mutex};
 
 /// The first timestamp in a new store.
 pub(crate) const FIRST_TS: u64 = 1_700_000_000_000 << 18;
-/// How long the watermark may take to reach the last commit. Busy machines need long.
+/// How long the watermark may take to reach the last commit. Generous, for busy machines.
 const WATERMARK_TIMEOUT: Duration = Duration::from_secs(300);
 /// Bytes that a scan reads at once.
 const SCAN_BYTES: usize = 1 << 20;
@@ -20,7 +20,7 @@ pub(crate) fn open(dir: &Path) -> anyhow::Result<Store> {
     open_with(dir, |_| {})
 }
 
-/// Opens the store in `dir` with settings that `change` has changed.
+/// Opens the store in `dir`, with options modified by `change`.
 pub(crate) fn open_with(
     dir: &Path,
     change: impl FnOnce(&mut StoreOptions),

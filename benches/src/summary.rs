@@ -1,4 +1,4 @@
-//! Summarizes the rounds of a run as the median and the range of each figure.
+//! Summarizes the rounds of a run as the median and the range of each result.
 
 use std::collections::BTreeMap;
 use std::fmt;

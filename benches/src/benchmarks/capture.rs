@@ -1,4 +1,4 @@
-//! Plays a change feed from a local server into a pump that captures.
+//! Replays a change feed from a local server into a pump in capture mode.
 
 use std::time::{Duration, Instant};
 
@@ -25,7 +25,7 @@ pub(super) const ROW_BYTES: usize = 190;
 pub(super) const ROUND: u64 = 10_000;
 /// How often TiKV sends a resolved timestamp by default.
 const RESOLVED_INTERVAL: Duration = Duration::from_secs(1);
-/// Transactions a second while the latency is measured.
+/// The rate in txn/s while latency is measured.
 const PACED_RATE: u32 = 1000;
 const PACED_SECONDS: u64 = 10;
 const POLL: Duration = Duration::from_millis(5);

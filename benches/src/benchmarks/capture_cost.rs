@@ -16,7 +16,8 @@ use crate::session::Session;
 const TABLE_ROWS: u64 = 5000;
 const ROWS_PER_TRANSACTION: u64 = 10;
 const ROW_BYTES: u64 = 190;
-/// The set-ups take turns, and each is first once, because old versions make TiKV slower over time.
+/// The setups rotate so that each runs first once, because old MVCC versions slow TiKV down over
+/// time.
 const ROUNDS: usize = 3;
 /// The time that TiKV gets to send the last changes.
 const AFTERMATH: Duration = Duration::from_secs(2);

@@ -1,5 +1,5 @@
-//! Compares four pumps that each capture a quarter of the tables with one pump that captures all:
-//! their CPU time, and the speed of a reader.
+//! Compares four pumps that each capture a quarter of the tables with one pump that captures all of
+//! them, by CPU time and read throughput.
 
 use std::ffi::OsStr;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -19,9 +19,9 @@ use crate::rpc;
 use crate::session::Session;
 
 const SHARES: u64 = 4;
-/// Neighbouring tables belong to different pumps.
+/// Adjacent tables belong to different pumps.
 const TABLES: u64 = 4 * SHARES;
-/// How often each reader is timed, in turns with the other.
+/// How many times each reader is timed, alternating with the other.
 const READS: usize = 5;
 /// Longer than the pause of a pump's indexer.
 const IDLE_TIME: Duration = Duration::from_millis(1200);
@@ -33,7 +33,8 @@ struct Comparison {
     whole: Usage,
     /// The CPU time of the busiest other pump, divided by that.
     cpu_ratio: f64,
-    /// The median speed of the joining reader, divided by that of the reader of one pump.
+    /// The median throughput of the reader that merges the shares, relative to the reader of one
+    /// pump.
     speed_ratio: f64,
 }
 
@@ -69,7 +70,7 @@ fn compare(session: &Session, tables_per_transaction: u64) -> anyhow::Result<Com
     // A pump with fewer rows could leave a greater part of its work for later. So count the index
     // and the last flush, too.
     wait_until_idle(&pumps, &feed)?;
-    // A process that has ended no longer shows its memory.
+    // A process that has exited no longer reports its memory.
     let peak = meters[0].usage()?.peak;
     let usages = pumps.into_iter().zip(&meters).map(|(pump, meter)| pump.stop_metered(meter));
     let usages = usages.collect::<anyhow::Result<Vec<_>>>()?;

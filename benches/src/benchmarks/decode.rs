@@ -21,12 +21,12 @@ use crate::report::Report;
 use crate::session::Session;
 
 const VERSION: SchemaVersion = SchemaVersion(1);
-/// So many transactions have about 1 MB, like a message of a pump.
+/// This many transactions make up about 1 MB, like one message from a pump.
 const BATCH: u64 = 100;
 const TABLE: TableId = TableId(100);
 /// Inserts in a transaction, and as many updates and deletes.
 const ROWS: usize = 10;
-/// Different transactions. They are made before the measurement, and decoded again and again.
+/// The number of distinct transactions. They are generated in advance, and decoded repeatedly.
 const DISTINCT: u64 = 2_000;
 
 /// A table with the column types that applications commonly use.

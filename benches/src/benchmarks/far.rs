@@ -1,4 +1,5 @@
-//! Measures what the distance to MariaDB costs a first copy, a comparison, a restore and an undo.
+//! Measures how network latency to MariaDB affects an initial load, a consistency check, a restore
+//! and an undo.
 
 use std::time::{Duration, Instant};
 
@@ -44,7 +45,7 @@ pub(super) fn run(session: &mut Session) -> Result<Report> {
     session.add_all_but_last(reports)
 }
 
-/// A table, and the moments around its mistake.
+/// A table, and the timestamps around the mistaken change to it.
 struct Work {
     source: LiveSource,
     before: Ts,

@@ -1,4 +1,5 @@
-//! Writers of small transactions, at first alone, then beside a writer of transactions of 100 MB.
+//! Writers of small transactions: first alone, then concurrently with a writer of 100 MB
+//! transactions.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Reads a pump by PullBinlogs, the original's protocol.
+//! Reads from a pump with PullBinlogs, the protocol of the Go implementation.
 
 use binlog_proto::binlog::pump_client::PumpClient;
 use binlog_proto::binlog::{Pos, PullBinlogReq};

@@ -1,4 +1,4 @@
-//! Writers that send binlogs to a pump, ours or the original.
+//! Writers that send binlogs to a pump: ours or the Go implementation's.
 
 use crate::compression;
 use crate::report::Report;
@@ -9,8 +9,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let target = session.connect_pump()?;
     let calls = rpc::write(&session.options, &target)?;
     let after = calls.after;
-    // Stop the pump, if this program started it: then its figures include the work to bring all
-    // data into files.
+    // Stop the pump if this program started it, so that the results include the final flush.
     let stopped = session.stop_pump(&calls.meter)?;
     let mut report = calls
         .report("grpcwrite", stopped)

@@ -22,7 +22,7 @@ use crate::store::{self, FIRST_TS, Waiter};
 
 const TABLES: i64 = 10;
 const DAY_MILLIS: u64 = 86_400_000;
-/// The loop has a batch after each of so many transactions of the application.
+/// The delete loop runs one batch per this many application transactions.
 const LOOP_BATCHES: u64 = 100;
 const LOOP_ROWS: i64 = 40;
 const WRITES_AT_ONCE: usize = 1000;

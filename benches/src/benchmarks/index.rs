@@ -1,5 +1,5 @@
-//! Writes rows of many tables, in turns with and without the indexer, then finds single rows with
-//! the index.
+//! Writes rows to many tables, alternately with and without the indexer, then looks up single rows
+//! through the index.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

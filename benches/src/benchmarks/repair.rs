@@ -1,4 +1,4 @@
-//! Measures how a drainer with `-repair` keeps a MariaDB equal to a real TiDB.
+//! Measures how a drainer with `-repair` keeps a MariaDB consistent with a real TiDB.
 
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,7 @@ struct Measured {
 #[derive(Default)]
 struct Writes {
     rows: u64,
-    /// The highest age of a transaction in the destination, in whole seconds.
+    /// The age of the oldest downstream transaction seen, in whole seconds.
     oldest_snapshot: i64,
 }
 
@@ -100,7 +100,7 @@ fn compare_under_writes(site: &Site, drainer: u32, exit_code: i32) -> Result<Mea
     Ok(measured)
 }
 
-/// Inserts rows into the large table, and watches the transactions of the destination.
+/// Inserts rows into the large table, and monitors the downstream's transactions.
 async fn write_until(site: &Site, has_ended: impl Fn() -> bool) -> Result<Writes> {
     const OLDEST: &str = "SELECT CAST(IFNULL(TIMESTAMPDIFF(SECOND, MIN(trx_started), NOW()), 0) AS \
                           SIGNED) FROM information_schema.innodb_trx";
@@ -129,7 +129,7 @@ fn swap_beside_reader(site: &Site) -> Result<f64> {
     })
 }
 
-/// Returns the time of a comparison, including a kill and the start after it.
+/// Returns the duration of a consistency check, including a kill and the restart after it.
 fn interrupted_comparison(site: &mut Site, kill_after: Duration) -> Result<Duration> {
     let ordered_at = site.source.cluster.now()?;
     let begun = Instant::now();

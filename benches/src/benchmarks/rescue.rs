@@ -1,5 +1,5 @@
-//! A loop deletes rows in a real cluster, again and again. `reparo rescue` and its baseline take
-//! turns to bring them back.
+//! A loop repeatedly deletes rows in a real cluster. `reparo rescue` and its baseline take turns
+//! restoring them.
 
 use std::path::Path;
 use std::process::Command;
@@ -17,7 +17,7 @@ const DELETE_ROWS: u64 = 1000;
 /// Makes reparo check a condition, which all rows meet.
 const WITH_CONDITION: &[&str] = &["-table=sb.t", "-where=id >= 0"];
 
-/// Who brings the rows back.
+/// The tool that restores the rows.
 #[derive(Clone, Copy)]
 enum Tool<'a> {
     Undo,

@@ -1,4 +1,5 @@
-//! A pump saves a dropped table of a real cluster twice: at full speed, and beside a writer.
+//! A pump saves a dropped table of a real cluster twice: at full speed, and with a concurrent
+//! writer.
 
 use std::time::{Duration, Instant};
 

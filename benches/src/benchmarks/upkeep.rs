@@ -1,4 +1,4 @@
-//! Measures the drainer's copy and comparison, from a real TiDB into MariaDB.
+//! Measures the drainer's table copy and consistency check, from a real TiDB to MariaDB.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -45,8 +45,8 @@ impl Site {
         Ok(Site { replica, destination, source, runtime })
     }
 
-    /// Runs `work` beside a writer of another table. Returns the longest time that one of its
-    /// changes took to arrive.
+    /// Runs `work` concurrently with a writer of another table. Returns the maximum replication lag
+    /// of that writer's changes.
     pub(super) fn lag_beside(
         &self,
         work: impl FnOnce() -> anyhow::Result<String> + Send,

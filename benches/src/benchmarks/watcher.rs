@@ -1,4 +1,4 @@
-//! The memory of the watcher for accidents, in a store with many tables.
+//! Measures the memory usage of the accident watcher in a store with many tables.
 
 use std::sync::Arc;
 

@@ -41,7 +41,7 @@ pub(super) fn copy(broker: &KafkaBroker, after: CommitTs) -> anyhow::Result<(Dur
             let record = BaseRecord::<(), _>::to(COPY).partition(0).payload(message);
             producer.send(record).map_err(|(error, _)| error)?;
         }
-        // `flush` looks only every 100 ms.
+        // `flush` polls only every 100 ms.
         let begun = Instant::now();
         while producer.in_flight_count() > 0 {
             ensure!(begun.elapsed() < LIMIT, "the broker does not acknowledge the messages");

@@ -1,5 +1,6 @@
-//! Measures the program reparo: it finds one click by a text, and makes its plan. The baselines are
-//! a bare scan of the pump, and a `look` that decodes all rows and shows none.
+//! Measures how fast reparo finds one *click* (a single mistaken user action) by a text search, and
+//! plans its reversal. The baselines are a bare scan of the pump, and a `look` that decodes all
+//! rows and shows none.
 
 use std::process::Command;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! The database that the drainer, reparo and the raw loader write to.
+//! The downstream that the drainer, reparo and the raw loader write to.
 
 use std::fs::File;
 use std::io;
@@ -59,8 +59,8 @@ impl Destination {
         }
     }
 
-    /// Syncs the binlog files. The drainer does so only for its next checkpoint, and the wait for
-    /// that is not work.
+    /// Syncs the binlog files. The drainer would do so only at its next checkpoint, and that idle
+    /// time should not be measured.
     pub(super) fn sync_files(&self) -> anyhow::Result<()> {
         self.files()?.iter().try_for_each(|file| Ok(file.sync_data()?))
     }

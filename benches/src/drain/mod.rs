@@ -1,13 +1,14 @@
-//! Measures the way of binlogs from a pump into a database, by the drainer or by reparo. Then a raw
-//! loader inserts the same rows into the same database, by ready-made multi-row INSERTs.
+//! Measures throughput from a pump to a downstream database, through the drainer or reparo. As a
+//! baseline, a raw loader then inserts the same rows into the same database with prebuilt multi-row
+//! INSERTs.
 //!
-//! The binlogs come in three phases, as from a sysbench run:
+//! The binlogs come in three phases, as in a sysbench run:
 //!
 //! 1. DDL, which is not measured.
 //! 2. Small transactions, which insert, update and delete rows in four tables.
 //! 3. The bulk phase: large transactions, which only insert rows into a fifth table.
 //!
-//! `--fixture` replaces them by a capture of a real TiDB.
+//! `--fixture` replaces them with a recording from a real TiDB.
 
 mod bare_producer;
 mod binlogs;

@@ -1,5 +1,5 @@
-//! Measures how fast the drainer writes MySQL's binlog, how fast and how soon `mysqlbinlog` gets
-//! it, and how fast a replica applies it.
+//! Measures the drainer's MySQL binlog: write throughput, the throughput and latency with which
+//! `mysqlbinlog` receives it, and how fast a replica applies it.
 
 mod program;
 mod replica;
@@ -88,7 +88,7 @@ fn median(mut values: Vec<f64>) -> f64 {
     values[values.len() / 2]
 }
 
-/// Adds the speed and the CPU time of the program `drainer`, in relation to another build.
+/// Adds the throughput and CPU time of the `drainer` binary, relative to another build.
 fn with_baseline(
     report: Report,
     backlog: &Backlog<'_>,
@@ -145,7 +145,7 @@ async fn latency(work: Work, dir: &Path) -> anyhow::Result<u64> {
     let (ends, [created, small, _]) = site.split_phases(work).await?;
     let drainer = start(&site, dir, Some(port)).await?;
     site.write_phase(created).await?;
-    // It ends with its connection.
+    // The client exits when its connection closes.
     let mut client = fetch(port, &copy)?.arg("--stop-never").spawn()?;
     wait(|| drainer.applied_through() >= ends.created && size(&copy) == size(dir)).await?;
     let latencies = Latencies::new();

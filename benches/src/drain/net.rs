@@ -1,5 +1,5 @@
-//! Measures the program reparo: it restores a range by net changes, which write each row once, and
-//! then change by change (`-replay`).
+//! Measures how fast reparo restores a range: first with net changes, which write each row once,
+//! and then change by change (`-replay`).
 
 use anyhow::{Context as _, ensure};
 use binlog_testkit::SqlServer;
@@ -11,8 +11,8 @@ use super::site::Site;
 use crate::process::{self, Usage};
 use crate::report::Report;
 
-/// Restores the bulk phase by both methods, each time on top of the rows of the phases before it.
-/// As for a user, reparo first checks that the destination has no live data.
+/// Restores the bulk phase with both methods, each time on top of the rows of the earlier phases.
+/// As in real use, reparo first checks that the downstream has no live data.
 pub(crate) fn compare_with_replay(
     name: &'static str,
     work: Work,

@@ -1,4 +1,4 @@
-//! The pump that the drainer and reparo read from, and their settings.
+//! The pump that the drainer and reparo read from, and their configuration.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -188,7 +188,7 @@ impl Site {
         Ok(command)
     }
 
-    /// The settings of a restore of `(after, through]` into a server.
+    /// The configuration for a restore of `(after, through]` into a server.
     pub(super) fn reparo(
         &self,
         destination: &Destination,
@@ -213,7 +213,7 @@ impl Site {
         Ok(RestoreSettings { workers: CONNECTIONS, batch_rows: batch, ..settings })
     }
 
-    /// The settings of a drainer that replicates everything into `destination`.
+    /// The configuration of a drainer that replicates everything to `destination`.
     pub(super) fn drainer(
         &self,
         destination: &Destination,

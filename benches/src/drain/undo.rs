@@ -1,5 +1,5 @@
-//! Measures the program reparo: it takes back `UPDATE products SET price = 0`, while a writer
-//! changes the stock of random rows. Then a raw loader writes the same rows beside the same writer,
+//! Measures reparo undoing `UPDATE products SET price = 0`, while a concurrent writer updates the
+//! stock of random rows. As a baseline, a raw loader then writes the same rows under the same load,
 //! with one connection and transactions of the same size.
 
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! An application that changes the stock of random products, and measures how long that takes.
+//! A simulated application that updates the stock of random products, and measures its latency.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,5 +1,5 @@
-//! Does the same work in a new pump and in an old one. The old files are fabricated, unless
-//! `--real-files` is given. The real store, indexer and archiver write what is measured.
+//! Runs the same workload on a new pump and on an aged one. The old files are synthetic, unless
+//! `--real-files` is given. The measured data is written by the real store, indexer and archiver.
 
 mod late_undo;
 mod old_archive;

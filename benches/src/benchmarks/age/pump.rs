@@ -24,7 +24,7 @@ use crate::store::{self, FIRST_TS, Waiter};
 /// As in the server.
 const SEGMENT_BYTES: usize = 128 << 20;
 const SEARCHES: usize = 4;
-/// A short scan is measured as the fastest of so many.
+/// A short scan is measured as the best of this many runs.
 const REPETITIONS: usize = 10;
 const HOUR_MILLIS: u64 = 3_600_000;
 
@@ -166,7 +166,8 @@ impl Pump {
         Ok(())
     }
 
-    /// The memory while large transactions are written and uploaded, beside all searches.
+    /// The peak memory while large transactions are written and uploaded, concurrently with all
+    /// searches.
     fn peak_beside_searches(
         &self,
         transactions: u64,
@@ -209,7 +210,7 @@ impl Pump {
         Ok(begun.elapsed().as_secs_f64())
     }
 
-    /// The p99 of writes while one search follows the other, divided by that without them.
+    /// The p99 write latency during back-to-back searches, relative to that without searches.
     fn slowdown_by_a_search(&self, transactions: u64) -> anyhow::Result<f64> {
         let range = store::readable(&self.store);
         let alone = self.p99_of_writes(transactions, 1024)?;

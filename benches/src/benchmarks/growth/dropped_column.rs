@@ -1,4 +1,4 @@
-//! Reparo takes back DROP COLUMN in a real cluster, from TiKV's old versions.
+//! Reparo undoes DROP COLUMN in a real cluster, using TiKV's old MVCC versions.
 
 use anyhow::{Context as _, ensure};
 use binlog_types::Ts;
@@ -8,7 +8,7 @@ use crate::live_source::{Key, LiveSource};
 use crate::reparo;
 use crate::session::Session;
 
-/// After the DDL, the application updates one in so many rows.
+/// After the DDL, the application updates one in this many rows.
 const ROWS_PER_LATER_UPDATE: u64 = 100;
 
 pub(super) fn measure(_: &Session, rows: u64) -> anyhow::Result<Vec<(&'static str, f64)>> {

@@ -1,4 +1,4 @@
-//! Shows how costs grow: each benchmark runs with a tenth of `--num`, and then with all of it.
+//! Shows how costs scale: each benchmark runs with a tenth of `--num`, and then with all of it.
 
 mod dropped_column;
 mod keyless;

@@ -1,5 +1,5 @@
-//! The programs work in a fake cluster with many tables of ten columns. Each table has the job that
-//! has created it.
+//! Runs the components against a fake cluster with many ten-column tables, each with the DDL job
+//! that created it.
 
 use std::ffi::OsStr;
 use std::process::Command;

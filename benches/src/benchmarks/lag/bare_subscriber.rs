@@ -1,5 +1,5 @@
-//! A client of TiKV's change feed that only notes when resolved timestamps arrive. No capture can
-//! have a transaction earlier.
+//! A client of TiKV's change feed that only records when resolved timestamps arrive. This is a
+//! lower bound on the lag of any capture.
 
 use std::collections::HashMap;
 use std::sync::mpsc::{Receiver, Sender, channel};

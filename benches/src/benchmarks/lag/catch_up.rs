@@ -1,7 +1,8 @@
-//! Measures how fast drainer and reparo apply a backlog to MariaDB, beside the original's.
+//! Measures how fast drainer and reparo apply a backlog to MariaDB, compared with the Go
+//! implementation.
 //!
-//! Each side has a cluster and a pump of its own, and default settings. A round counts only if the
-//! table then equals the source's.
+//! Each side has its own cluster and pump, and the default configuration. A round counts only if
+//! the downstream table then matches the upstream.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -21,7 +22,7 @@ use crate::{reparo, rpc};
 const ROUNDS: usize = 3;
 const TRANSACTION_ROWS: u64 = 100;
 const PATIENCE: Duration = Duration::from_secs(3600);
-/// The original's pump serves its last transaction after its next tick, within three seconds.
+/// The Go pump serves its last transaction after its next tick, within three seconds.
 const LAST_TICK: Duration = Duration::from_secs(4);
 const CHECKSUM: &str = "SELECT COUNT(*), SUM(CRC32(CONCAT_WS(',', id, k, c, pad))) FROM sb.t";
 
@@ -99,7 +100,7 @@ impl Backlog {
         let mut drainer = self.source.start_drainer(&self.setup, &name, &syncer, self.after)?;
         let meter = Meter::start(Some(drainer.pid()))?;
         let is_done = |_: &Process| {
-            // Each look starts a client, which takes CPU from the programs.
+            // Each poll starts a client, which takes CPU from the processes being measured.
             std::thread::sleep(Duration::from_millis(100));
             destination.sql("SELECT 1 FROM sb.done").is_ok()
         };
@@ -109,7 +110,7 @@ impl Backlog {
         Ok(usage)
     }
 
-    /// Lets a drainer write the backlog as binlog files, the only input of the original's reparo.
+    /// Has a drainer write the backlog as binlog files, the only input that the Go reparo accepts.
     fn write_files(&self) -> anyhow::Result<PathBuf> {
         let syncer = "db-type = 'file'";
         let mut drainer = self.source.start_drainer(&self.setup, "files", syncer, self.after)?;

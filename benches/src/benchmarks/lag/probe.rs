@@ -1,4 +1,4 @@
-//! Commits single rows, and notes when each appears in the destination.
+//! Commits single rows, and records when each appears downstream.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,7 +14,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 pub(super) const TABLE: &str = "sb.t";
-/// How often the destination is asked while a row is missing. This is the resolution of the lag.
+/// How often the downstream is polled while a row is missing. This is the resolution of the lag.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// A row that takes longer counts as lost.
 pub(super) const MAX_LAG: Duration = Duration::from_secs(120);
@@ -95,7 +95,7 @@ async fn write(
     let end = due + load.duration;
     while due.max(Instant::now()) < end {
         sleep_until(due).await;
-        // With even pauses, all rows would meet the same phase of a pump's or TiKV's tick.
+        // Add jitter, or all rows would hit the same phase of a pump's or TiKV's tick.
         due += Duration::from_secs_f64(random.random_range(0.5..1.5)) / load.per_second;
         id += 1;
         run("BEGIN OPTIMISTIC").await?;

@@ -45,7 +45,7 @@ impl Setup {
         Ok(Setup { pump, drainer, reparo, ready: "pump is online", pumps: 1, captures: false })
     }
 
-    /// One pump of the original, whose programs are in `dir`.
+    /// One pump of the Go implementation, whose binaries are in `dir`.
     pub(super) fn original(dir: &Path) -> anyhow::Result<Self> {
         let pump = absolute(dir.join("pump"))?;
         let drainer = absolute(dir.join("drainer"))?;
@@ -87,7 +87,7 @@ impl Source {
         Ok(source)
     }
 
-    /// Starts a drainer for the changes after `after`. `syncer` has the destination, as TOML.
+    /// Starts a drainer for the changes after `after`. `syncer` configures the downstream, in TOML.
     pub(super) fn start_drainer(
         &self,
         setup: &Setup,
@@ -131,12 +131,12 @@ pub(super) fn at_distance(server: SqlClient, round_trip: Duration) -> anyhow::Re
     Ok(FarServer::before(server, round_trip)?.client())
 }
 
-/// The keys with which a drainer or reparo reaches `server`.
+/// The options with which a drainer or reparo connects to `server`.
 pub(super) fn connection_keys(server: &SqlClient) -> String {
     format!("host = '127.0.0.1'\nport = {}\nuser = 'root'", server.port())
 }
 
-/// The settings of a drainer that writes into `server`.
+/// The configuration of a drainer that writes to `server`.
 pub(super) fn syncer_into(server: &SqlClient) -> String {
     format!("db-type = 'mysql'\n[syncer.to]\n{}", connection_keys(server))
 }

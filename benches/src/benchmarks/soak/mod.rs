@@ -1,7 +1,7 @@
-//! A whole pump under a fixed load, with everything that runs beside its writes.
+//! Soak test: a complete pump under a fixed write load, with all its concurrent activities.
 //!
 //! `traffic` writes, while the readers and operators of the `site` go through the `phases`.
-//! `samples` watches the pump, and `results` compares the phases.
+//! `samples` monitors the pump, and `results` compares the phases.
 
 mod phases;
 mod results;
@@ -69,7 +69,7 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// The transactions in a second, if the writers never pause.
+    /// The throughput in txn/s if the writers never pause.
     fn capacity(&self, minute: Duration) -> Result<u64> {
         let begun = Instant::now();
         let end = begun + minute.mul_f64(CAPACITY_MINUTES);

@@ -1,4 +1,4 @@
-//! The course of a run. Its times are in *minutes*, which are thirtieths of its duration.
+//! The timeline of a run. Times are in scaled *minutes*, each a thirtieth of the run's duration.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -7,7 +7,7 @@ pub(super) const MINUTES: f64 = 30.0;
 pub(super) const RETENTION_MINUTES: f64 = 4.0;
 pub(super) const ARCHIVE_INTERVAL_MINUTES: f64 = 0.5;
 
-/// What happens beside the writes.
+/// What runs concurrently with the writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Activity {
     /// The store grows to its retention, and the indexer begins.
@@ -19,7 +19,7 @@ pub(super) enum Activity {
     /// GC deletes what was held.
     Release,
     Stall,
-    /// The writer copies the backlog, and all readers follow.
+    /// The copier works off the backlog, and all readers follow.
     CatchUp,
 }
 
@@ -33,7 +33,7 @@ const fn phase(name: &'static str, activity: Activity, minutes: Range<f64>) -> P
     Phase { name, activity, minutes }
 }
 
-/// What the others are compared with.
+/// The steady state, which is the baseline for the other phases.
 pub(super) const CALM: Phase = phase("calm", Activity::Nothing, 5.0..10.0);
 
 pub(super) const PHASES: [Phase; 12] = [

@@ -12,9 +12,9 @@ use crate::latency::{Latencies, Percentiles};
 use crate::plot::{self, Panel};
 use crate::summary;
 
-/// The plot has one percentile for each of these parts of a minute.
+/// The number of percentile points that the plot has per minute.
 const POINTS_PER_MINUTE: f64 = 6.0;
-/// Memory rises and falls with each flush, so this is the time of a mean.
+/// Memory usage rises and falls with each flush, so it is averaged over this window.
 const MEMORY_MINUTES: f64 = 2.0;
 
 pub(super) struct Results<'a> {
@@ -52,7 +52,8 @@ impl Results<'_> {
         samples().map(|sample| sample.memory_bytes).sum::<f64>() / samples().count() as f64
     }
 
-    /// The compressed size of the records within the retention, by that of a record before any GC.
+    /// The compressed size of the records within the retention, estimated from the record size
+    /// before any GC.
     fn retained_bytes(&self, at: &Sample) -> f64 {
         let sizes = self.samples.iter().rev().map(|sample| sample.bytes_per_record);
         // A file may have been counted before its records.

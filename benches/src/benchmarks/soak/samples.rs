@@ -10,7 +10,7 @@ use super::phases::{MINUTES, RunClock};
 use super::site::{Position, Site, files_in};
 use super::traffic::Traffic;
 
-/// What the pump does not report is NaN.
+/// Values that the pump does not report are NaN.
 pub(super) struct Sample {
     pub(super) minute: f64,
     pub(super) memory_bytes: f64,

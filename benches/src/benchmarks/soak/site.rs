@@ -28,7 +28,7 @@ use crate::{reparo, report};
 
 pub(super) struct Site {
     pub(super) target: Target,
-    /// `None`: this is the pump at `--addr`, which gets only the original's calls.
+    /// `None` for the pump at `--addr`, which receives only the RPCs of the Go implementation.
     pub(super) own: Option<OwnPump>,
 }
 
@@ -39,15 +39,15 @@ pub(super) struct OwnPump {
     _bucket: S3Server,
 }
 
-/// How far a reader is.
+/// A reader's progress.
 #[derive(Default)]
 pub(super) struct Position {
     pub(super) commit_ts: AtomicU64,
     pub(super) transactions: AtomicU64,
 }
 
-/// Runs what would have a machine of its own. It gets the lowest priority, and so do its threads
-/// and processes.
+/// Runs work that would have its own machine in production. It gets the lowest scheduling priority,
+/// which its threads and child processes inherit.
 pub(super) fn elsewhere<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     let lowered = || {
         Priority::Lowest.apply();
@@ -147,8 +147,8 @@ impl Site {
         Ok(())
     }
 
-    /// Does what each phase has besides its writes. Scans and searches repeat until it ends.
-    /// Returns how often they have got through the store.
+    /// Runs the concurrent activity of each phase. Scans and searches repeat until the phase ends.
+    /// Returns how many passes over the store they completed.
     pub(super) async fn disturb(
         &self,
         clock: RunClock,

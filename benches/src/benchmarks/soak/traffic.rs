@@ -24,7 +24,7 @@ use crate::schedule::Schedule;
 
 /// One in [`DISTINCT_VALUES`] transactions has this text.
 pub(super) const RARE_TEXT: &str = "alice@example.com";
-/// They repeat after far more bytes than any compression sees at once.
+/// Values repeat only at a distance far beyond any compression window.
 const DISTINCT_VALUES: usize = 10_000;
 /// About 5 MB.
 const LARGE_ROWS: i64 = 43_000;
@@ -146,7 +146,7 @@ impl Traffic {
     pub(super) async fn write_large(&self, clock: RunClock) -> Result<Vec<(f64, Duration)>> {
         let mut session = self.session(0);
         let mut latencies = Vec::new();
-        // A short run has as many in a second as a full one, or one in each half of its minute.
+        // A short run sends as many per second as a full run, but at least two per (scaled) minute.
         let per_minute = 2 * (LARGE_PER_MINUTE * clock.minute.as_secs() as u32 / 120).max(1);
         for number in 0..MINUTES as u32 * per_minute {
             let minute = f64::from(number) / f64::from(per_minute) + 0.002;
@@ -159,7 +159,7 @@ impl Traffic {
         Ok(latencies)
     }
 
-    /// Leaves a prewrite without its commit, as a TiDB does that dies during COMMIT.
+    /// Leaves a prewrite unresolved, like a TiDB that crashes during COMMIT.
     pub(super) async fn stall(&self, clock: RunClock) -> Result<()> {
         let mut session = self.session(0);
         for phase in PHASES.iter().filter(|phase| phase.activity == Activity::Stall) {

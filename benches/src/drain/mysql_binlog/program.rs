@@ -1,4 +1,4 @@
-//! Runs the drainer as a program, so that two builds can write the same binlog.
+//! Runs the drainer as a separate process, so that two builds can write the same binlog.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;

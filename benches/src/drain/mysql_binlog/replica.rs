@@ -31,7 +31,7 @@ pub(super) fn gtids_of(port: u16) -> anyhow::Result<String> {
 }
 
 pub(super) fn measure(drainer_port: u16, gtids: &str) -> anyhow::Result<CatchUps> {
-    // It encodes the rows anew, and computes their dependencies from its own write sets.
+    // This server re-encodes the rows, and computes their dependencies from its own write sets.
     let logging = ["--server-id=2", "--log-bin=binlog", "--sync-binlog=0"];
     let mysql = Mysql::start_with(&[&OPTIONS[..], &logging].concat())?;
     mysql.sql("CREATE USER repl IDENTIFIED BY 'secret'; GRANT REPLICATION SLAVE ON *.* TO repl")?;

@@ -18,7 +18,7 @@ use crate::drain::durable_mariadb;
 use crate::process::Meter;
 use crate::{reparo, rpc};
 
-/// So many transactions are open at a time.
+/// The number of transactions that are open at a time.
 const GROUP: u64 = 2000;
 const CALLS_AT_ONCE: usize = 64;
 const QUIET_TIME: Duration = Duration::from_secs(5);

@@ -38,7 +38,7 @@ const READ: &str = "
                 WHERE o_w_id = 1 AND o_d_id = d_id ORDER BY o_id DESC LIMIT 1), 0))
     FROM tpcc.district";
 
-/// A drainer's settings.
+/// A drainer configuration under test.
 #[derive(Clone, Copy)]
 struct Contender {
     name: &'static str,
@@ -80,7 +80,7 @@ pub(crate) fn run(session: &mut Session) -> Result<Report> {
             .flat_map(move |round_trip| contenders.map(|one| (one, *round_trip)))
     };
 
-    // The originals start first, and sleep through their safe mode.
+    // The Go drainers start first, and sleep through their initial safe mode.
     let mut sleeping = Vec::new();
     if let Some(dir) = &options.original {
         for (contender, round_trip) in races(ORIGINALS) {
@@ -136,7 +136,7 @@ impl Race {
         Ok(Race { contender, round_trip, drainer, replica })
     }
 
-    /// A checkpoint shows that the time of the safe mode is running.
+    /// A checkpoint shows that the safe mode timer has started.
     fn suspend(&mut self) -> Result<()> {
         let has_checkpoint = |_: &Process| {
             self.replica
