@@ -11,6 +11,7 @@ use std::error::Error;
 use binlog_storage::{Commit, Options, Prewrite, Store, Write};
 use binlog_types::{ClusterId, CommitTs, NodeId, Range, SchemaVersion, StartTs, SystemClock};
 use bytes::Bytes;
+use futures::executor::block_on;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let dir = tempfile::tempdir()?;
@@ -33,9 +34,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     // A pump offers the store a timestamp that it has fetched from PD. The watermark then moves
     // there, because all transactions below it have an outcome.
     store.offer_ts(CommitTs::new(110));
-    while store.watermark() < commit_ts {
-        std::thread::yield_now();
-    }
+    // The store needs no async runtime. In async code, await this future instead.
+    block_on(store.watermark_reaches(commit_ts))?;
 
     let mut scan = store.scan(Range { after: CommitTs::ZERO, through: store.watermark() })?;
     for record in scan.next_batch(1 << 20)? {

@@ -1,9 +1,12 @@
-//! Remembers whether a durable write has failed.
+//! Poisons the store after a durable write has failed.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use binlog_types::CommitTs;
+
 use crate::Error;
+use crate::callbacks::Callbacks;
 
 /// The first failure of a durable write. The store never retries a durable write: after a failed
 /// sync, only a restart shows what is on the disk.
@@ -11,6 +14,8 @@ use crate::Error;
 pub(crate) struct Health {
     reason: OnceLock<Arc<str>>,
     is_out_of_space: AtomicBool,
+    /// Called when the store is poisoned or closed. The argument has no meaning.
+    pub(crate) stop_callbacks: Arc<Callbacks>,
 }
 
 impl Health {
@@ -34,8 +39,15 @@ impl Health {
             self.is_out_of_space.store(matches!(error, Error::NoSpace { .. }), Ordering::Relaxed);
             tracing::error!(error = %error, "a durable write failed, so the store refuses writes \
                 until the pump is restarted; all acknowledged binlogs are safe");
+            self.notify_stopped();
         }
         Error::Poisoned { reason: Arc::clone(reason) }
+    }
+
+    /// Wakes the tasks that wait for the watermark, which will not advance any more. Call this
+    /// after the reason has become visible to them.
+    pub(crate) fn notify_stopped(&self) {
+        self.stop_callbacks.call_all(CommitTs::ZERO);
     }
 
     /// Whether the first failure was a full disk.

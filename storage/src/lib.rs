@@ -26,15 +26,16 @@
 //!
 //! // The watermark moves to a timestamp of the oracle if all earlier transactions have an outcome.
 //! store.offer_ts(CommitTs::new(110));
-//! # while store.watermark() < commit_ts {
-//! #     std::thread::yield_now();
-//! # }
+//! futures::executor::block_on(store.watermark_reaches(commit_ts))?;
+//!
 //! let mut scan = store.scan(Range { after: CommitTs::ZERO, through: commit_ts })?;
 //! let records = scan.next_batch(1 << 20)?;
 //! assert_eq!(records[0].payload, "rows");
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! `examples/store.rs` is a complete program that embeds the store.
 //!
 //! # Guarantees
 //!

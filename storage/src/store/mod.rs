@@ -1,8 +1,9 @@
 //! Defines [`Store`], the public API of this crate.
 //!
-//! - `open` opens a store, for writing or only for reading;
-//! - `write`, `capture`, `read`, `schema`, `gc` and `metrics` have the methods of an open store;
-//! - `export` copies records to files for an archive, and reads such files.
+//! - `open` opens a store, read-write or read-only;
+//! - `write`, `capture`, `read`, `schema`, `gc` and `metrics` implement the methods of an open
+//!   store;
+//! - `export` writes records to SST files for an archive, and reads such files.
 
 mod capture;
 mod export;
@@ -54,6 +55,7 @@ impl SharedStore {
     fn close(&self) {
         self.stop_writer();
         self.shared.close_db();
+        self.shared.health.notify_stopped();
     }
 
     /// Executes all queued commands, flushes everything to files, and ends the writer thread.

@@ -1,6 +1,8 @@
 //! Reads records, prewrites without an outcome, and gaps.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 
 use binlog_types::{CommitTs, Gap, Range, StartTs, Ts};
 use bytes::Bytes;
@@ -27,11 +29,84 @@ impl Store {
         self.shared().watermark_callbacks.add(callback)
     }
 
+    /// Waits until the watermark is at or above `ts`, so that all records up to `ts` can be read.
+    ///
+    /// The future works with any executor, and is cancel safe. It has no timeout: the watermark
+    /// advances only if the caller [offers](Store::offer_ts) timestamps and resolves prewrites.
+    ///
+    /// # Errors
+    /// If the watermark is below `ts` and can no longer advance: [`Error::ReadOnly`],
+    /// [`Error::Poisoned`] or [`Error::Closed`]. Poisoning or closing the store ends a wait that is
+    /// in progress.
+    ///
+    /// # Examples
+    /// ```
+    /// # use binlog_storage::{Error, Options, Store};
+    /// # use binlog_types::{ClusterId, CommitTs, NodeId, SystemClock};
+    /// use futures::executor::block_on;
+    ///
+    /// # let dir = tempfile::tempdir()?;
+    /// # let options = Options::new(ClusterId(1), NodeId::new("pump-1")?, SystemClock::handle());
+    /// # let store = Store::open(dir.path(), options)?;
+    /// store.offer_ts(CommitTs::new(110));
+    /// block_on(store.watermark_reaches(CommitTs::new(110)))?;
+    ///
+    /// store.close()?;
+    /// assert_eq!(block_on(store.watermark_reaches(CommitTs::new(120))), Err(Error::Closed));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub async fn watermark_reaches(&self, ts: CommitTs) -> Result<(), Error> {
+        let mut guards = Vec::new();
+        poll_fn(|context| {
+            // Register before checking, so that a change in between still wakes the task. Each poll
+            // registers again, because the waker may have changed.
+            let (on_advance, on_stop) = (context.waker().clone(), context.waker().clone());
+            guards.clear();
+            guards.push(self.on_watermark(Box::new(move |watermark: CommitTs| {
+                if watermark >= ts {
+                    on_advance.wake_by_ref();
+                }
+            })));
+            let stop_callbacks = &self.shared().health.stop_callbacks;
+            guards.push(stop_callbacks.add(Box::new(move |_: CommitTs| on_stop.wake_by_ref())));
+
+            // Read the watermark last: closing executes the queued writes, which may advance it.
+            let stopped = self.shared().writable_db().err();
+            if self.watermark() >= ts {
+                return Poll::Ready(Ok(()));
+            }
+            stopped.map_or(Poll::Pending, |error| Poll::Ready(Err(error)))
+        })
+        .await
+    }
+
     /// Reads the records of a range, up to the current watermark. [`Scan::through`] says where the
     /// scan ends.
     ///
     /// # Errors
     /// [`Error::Purged`] if GC has deleted the start of the range, [`Error::Closed`].
+    ///
+    /// # Examples
+    /// ```
+    /// # use binlog_storage::{Options, Store};
+    /// # use binlog_types::{ClusterId, CommitTs, NodeId, Range, SystemClock};
+    /// # let dir = tempfile::tempdir()?;
+    /// # let options = Options::new(ClusterId(1), NodeId::new("pump-1")?, SystemClock::handle());
+    /// # let store = Store::open(dir.path(), options)?;
+    /// let mut scan = store.scan(Range { after: store.safe_point(), through: CommitTs::MAX })?;
+    /// loop {
+    ///     let fragments = scan.next_batch(1 << 20)?;
+    ///     if fragments.is_empty() {
+    ///         break;
+    ///     }
+    ///     for fragment in fragments {
+    ///         println!("{}: {} bytes", fragment.commit_ts, fragment.payload.len());
+    ///     }
+    /// }
+    /// // The next scan resumes after this position.
+    /// assert_eq!(scan.complete_through(), scan.through());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn scan(&self, range: Range) -> Result<Scan, Error> {
         Scan::new(Arc::clone(&self.inner.shared), range)
     }

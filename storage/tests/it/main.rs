@@ -17,5 +17,6 @@ mod opening;
 mod powerloss;
 mod schema;
 mod support;
+mod waiting;
 mod watermark;
 mod writes;
