@@ -22,6 +22,30 @@
 //! `groups` and `programs` declare the command line, `command` selects the subcommand, and
 //! `settings` builds its [`Task`]. `process` runs the task and prints its report. `library` exposes
 //! the same commands as functions.
+//!
+//! ```
+//! use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
+//! use binlog_reparo::{DestinationSettings, Format, RestoreSettings, restore};
+//!
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let files = tempfile::tempdir()?;
+//! # binlog_testkit::fixtures::unpack_drainer_files("seed", files.path())?;
+//! # let dir = files.path().to_owned();
+//! # let output = tempfile::tempdir()?;
+//! # let path = output.path().join("changes.jsonl");
+//! // Restore the binlog files in `dir` as JSON Lines, into the new file `path`.
+//! let source = Source::Files { dir, decoding: Default::default() };
+//! let range = RangeSettings::new(source, ClusterAccess::default(), Bounds::default());
+//! let destination = DestinationSettings::Text { format: Format::Json, path };
+//!
+//! let summary = restore(&RestoreSettings::new(range, destination), std::future::pending()).await?;
+//! assert!(summary.counts.transactions > 0);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! `examples/restore_range.rs` is a complete program that restores a range into a database.
 
 mod command;
 mod flags;

@@ -83,6 +83,28 @@ pub async fn restore_with_backup(
 }
 
 /// A dry run: reports what a [`restore`] would do.
+///
+/// # Examples
+/// ```
+/// # use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
+/// use binlog_reparo::{DestinationSettings, Format, RestoreSettings, plan};
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let files = tempfile::tempdir()?;
+/// # binlog_testkit::fixtures::unpack_drainer_files("seed", files.path())?;
+/// # let dir = files.path().to_owned();
+/// # let source = Source::Files { dir, decoding: Default::default() };
+/// # let range = RangeSettings::new(source, ClusterAccess::default(), Bounds::default());
+/// let destination = DestinationSettings::Text { format: Format::Json, path: Default::default() };
+/// let plan = plan(&RestoreSettings::new(range, destination), std::future::pending()).await?;
+/// assert!(plan.refusals.is_empty());
+/// for (table, changes) in &plan.tables {
+///     println!("{table}: {} row changes", changes.rows.total());
+/// }
+/// # Ok(())
+/// # }
+/// ```
 pub async fn plan(
     settings: &RestoreSettings,
     shutdown: impl Future<Output = ()>,
@@ -101,6 +123,24 @@ pub async fn plan_with_backup(
 }
 
 /// Undoes changes in a database, or writes a script that undoes them.
+///
+/// # Examples
+/// ```no_run
+/// use binlog_reparo::{Command, Task, undo};
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let now = binlog_types::Ts::MAX;
+/// let flags = "-from pd://10.0.0.1:2379 -txn 470640823588618256 -into mysql://root@10.0.0.5:4000";
+/// let (task, _) = Task::load(Command::Undo, flags.split(' ').map(Into::into), |_| None, now)
+///     .map_err(|error| format!("{error:?}"))?;
+/// if let Task::Undo(settings) = task {
+///     let report = undo(&settings, std::future::pending()).await?;
+///     println!("{} conflicts", report.conflict_count);
+/// }
+/// # Ok(())
+/// # }
+/// ```
 pub async fn undo(
     settings: &UndoSettings,
     shutdown: impl Future<Output = ()>,

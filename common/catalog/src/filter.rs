@@ -28,6 +28,19 @@ pub const SYSTEM_SCHEMAS: [&str; 8] = [
 ///
 /// A table passes if it matches a `do` list and no `ignore` list. If both `do` lists are empty,
 /// they match all tables.
+///
+/// # Examples
+/// ```
+/// use binlog_catalog::TableFilter;
+///
+/// let do_dbs = ["shop".to_owned()];
+/// let ignore_tables = [("shop".to_owned(), "~^tmp_".to_owned())];
+/// let filter = TableFilter::new(&do_dbs, &[], &[], &ignore_tables)?;
+/// assert!(filter.allows("Shop", "orders"));
+/// assert!(!filter.allows("shop", "tmp_orders"));
+/// assert!(!filter.allows("crm", "orders"));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug, Default)]
 pub struct TableFilter {
     do_dbs: Vec<Regex>,

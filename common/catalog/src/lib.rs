@@ -17,6 +17,52 @@
 //! - [`codec`] reads and writes single values, and [`encode`] writes whole rows.
 //! - [`TableFilter`] selects databases and tables.
 //! - [`sql`] tokenizes statements.
+//!
+//! This example encodes an INSERT as TiDB does, and decodes it again:
+//!
+//! ```
+//! use binlog_catalog::{ChangeKind, Event, Interpreted, Interpreter, Start, Value, encode};
+//! use binlog_proto::PrewriteBody;
+//! use binlog_types::{CommitTs, SchemaVersion, StartTs};
+//! # use binlog_catalog::{ColumnType, Database, TableBuilder, meta};
+//!
+//! let version = SchemaVersion(2);
+//! # let table = TableBuilder::new(binlog_types::TableId(10), "users", version)
+//! #     .column("id", ColumnType::bigint())
+//! #     .primary_key(&["id"])
+//! #     .build();
+//! # let shop = Database { id: 2, name: "shop".into(), ..Database::default() };
+//! # let mut objects = vec![meta::database_object(&meta::database_json(&shop), SchemaVersion(1))?];
+//! # objects.extend(meta::objects_of_job(&meta::job_json(&meta::JobSpec {
+//! #     id: 100,
+//! #     job_type: meta::job_type::CREATE_TABLE,
+//! #     schema_id: 2,
+//! #     schema_name: "shop",
+//! #     table_id: 10,
+//! #     query: "CREATE TABLE users (id BIGINT PRIMARY KEY)",
+//! #     schema_version: 2,
+//! #     finished_ts: 20,
+//! #     table: Some(&table),
+//! #     ..Default::default()
+//! # }))?);
+//! // `table` is shop.users (id BIGINT PRIMARY KEY), and `objects` is a pump's schema history.
+//! let row = vec![Some(Value::Int(7))];
+//! let insert = encode::insert_row(&table, 0, &row)?;
+//! let rows = encode::prewrite_value(version, vec![(table.id, vec![insert])]);
+//! let body = PrewriteBody { prewrite_value: Some(rows), ..PrewriteBody::default() };
+//!
+//! let mut interpreter = Interpreter::new(Start::Version(version));
+//! interpreter.add_schema_objects(objects, version)?;
+//! let decoded = interpreter.interpret(StartTs::new(100), CommitTs::new(105), &body)?;
+//! let Interpreted::Event(Event::Transaction(transaction)) = decoded else {
+//!     panic!("expected a transaction");
+//! };
+//! assert_eq!(transaction.changes[0].table.table.name, "users");
+//! assert_eq!(transaction.changes[0].kind, ChangeKind::Insert(row));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! `reparo/range/examples/follow_pump.rs` is a complete program that drives an [`Interpreter`].
 
 mod captured;
 mod cascades;

@@ -47,6 +47,17 @@ pub fn typed_status(code: Code, message: impl Into<String>, kind: Kind) -> Statu
 /// Extracts the typed error from a status. Returns `None` if there is none, or if this release does
 /// not know it. Also accepts a detail without the `google.rpc.Status` wrapper, as early releases of
 /// the pump sent it.
+///
+/// # Examples
+/// ```
+/// use binlog_proto::store::Purged;
+/// use binlog_proto::store::error_detail::Kind;
+/// use binlog_proto::{detail_of, typed_status};
+///
+/// let purged = Kind::Purged(Purged { safe_point: 100 });
+/// let status = typed_status(tonic::Code::OutOfRange, "the range is purged", purged);
+/// assert_eq!(detail_of(&status), Some(Kind::Purged(Purged { safe_point: 100 })));
+/// ```
 pub fn detail_of(status: &Status) -> Option<Kind> {
     if status.details().is_empty() {
         return None;

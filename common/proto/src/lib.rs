@@ -13,6 +13,22 @@
 //! These modules are generated from the `.proto` files, and the others support them: `codec` sizes
 //! gRPC buffers, `detail` attaches typed errors to a status, `conversions` maps our types to
 //! messages, and `wire` rebuilds the Go pump's responses from stored records.
+//!
+//! ```
+//! use binlog_proto::binlog::{Binlog, BinlogType, WriteBinlogReq};
+//! use prost::Message;
+//!
+//! // The request with which TiDB reports a commit to a pump.
+//! let tp = BinlogType::Commit as i32;
+//! let commit = Binlog { tp, start_ts: 100, commit_ts: 105, ..Binlog::default() };
+//! let request = WriteBinlogReq { cluster_id: 1, payload: commit.encode_to_vec().into() };
+//!
+//! let received = Binlog::decode(request.payload)?;
+//! assert_eq!((received.tp(), received.commit_ts), (BinlogType::Commit, 105));
+//! # Ok::<(), prost::DecodeError>(())
+//! ```
+//!
+//! `reparo/range/examples/follow_pump.rs` is a complete CDC consumer that uses the gRPC client.
 
 mod codec;
 mod conversions;

@@ -49,6 +49,21 @@ impl PrewriteBody {
 }
 
 /// The data of a prewrite binlog.
+///
+/// # Examples
+/// ```
+/// use binlog_proto::binlog::Binlog;
+/// use binlog_proto::{PrewriteBody, prewrite_body};
+/// use prost::Message;
+///
+/// let query = Some("DROP TABLE t".into());
+/// let prewrite = Binlog { start_ts: 100, ddl_query: query, ddl_job_id: 7, ..Binlog::default() };
+///
+/// // A pump stores these bytes, and returns them as the payload of a record.
+/// let payload = prewrite_body(&prewrite).encode_to_vec();
+/// assert_eq!(PrewriteBody::decode(payload.as_slice())?.ddl_job_id, 7);
+/// # Ok::<(), prost::DecodeError>(())
+/// ```
 pub fn prewrite_body(binlog: &Binlog) -> PrewriteBody {
     PrewriteBody {
         prewrite_value: binlog.prewrite_value.clone(),

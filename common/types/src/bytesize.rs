@@ -10,6 +10,15 @@ use serde::{Deserialize, Deserializer};
 /// As text, `42 MB` is decimal, `42 MiB` is binary, and a number without a unit is in bytes. Case
 /// and whitespace are ignored, and an empty string means 0. The Go implementation uses the same
 /// rules.
+///
+/// # Examples
+/// ```
+/// use binlog_types::ByteSize;
+///
+/// assert_eq!("42 MiB".parse(), Ok(ByteSize::mib(42)));
+/// assert_eq!("42 MB".parse(), Ok(ByteSize(42_000_000)));
+/// assert_eq!(ByteSize::gib(2).to_string(), "2.0 GiB");
+/// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ByteSize(pub u64);
 

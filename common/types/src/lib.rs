@@ -11,6 +11,19 @@
 //! `doubt` describes suspect tables, which may be inconsistent with the upstream.
 //!
 //! The glossary in CONTRIBUTING.md explains the terms.
+//!
+//! ```
+//! use binlog_types::{CommitTs, Range, Ts, utc};
+//!
+//! // A TSO is a physical time in milliseconds, plus a logical counter.
+//! let ts = Ts::compose(1_700_000_000_000, 3);
+//! assert_eq!(utc(ts), "2023-11-14T22:13:20.000Z");
+//!
+//! // A range excludes its start and includes its end, so consecutive ranges never overlap.
+//! let last_minute = Range { after: ts.minus_millis(60_000).into(), through: CommitTs::from(ts) };
+//! assert!(last_minute.contains(last_minute.through));
+//! assert!(!last_minute.contains(last_minute.after));
+//! ```
 
 mod action;
 mod backoff;

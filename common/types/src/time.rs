@@ -55,6 +55,17 @@ pub fn is_plausible_ts(ts: Ts) -> bool {
 ///
 /// # Errors
 /// If the text has another form, the time is before 1970, or the TSO is from before the year 2000.
+///
+/// # Examples
+/// ```
+/// use binlog_types::{parse_ts, utc};
+/// use jiff::tz::TimeZone;
+///
+/// let ts = parse_ts("2026-11-22 12:57:55", &TimeZone::UTC)?;
+/// assert_eq!(utc(ts), "2026-11-22T12:57:55.000Z");
+/// assert_eq!(parse_ts(&ts.to_string(), &TimeZone::UTC)?, ts);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub fn parse_ts(text: &str, zone: &TimeZone) -> Result<Ts, TimeParseError> {
     let trimmed = text.trim();
     let invalid = |hint: String| TimeParseError { expected: "time", text: text.to_owned(), hint };

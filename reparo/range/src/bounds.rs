@@ -69,6 +69,18 @@ impl Bounds {
     /// # Errors
     /// [`Error::InvalidSettings`] for times that cannot be parsed, and for a range that stops
     /// before it starts.
+    ///
+    /// # Examples
+    /// ```
+    /// use binlog_range::{Bounds, BoundsSettings};
+    /// use binlog_types::CommitTs;
+    ///
+    /// let tso = 470_640_823_588_618_256;
+    /// let settings = BoundsSettings { after_tso: tso, ..BoundsSettings::default() };
+    /// let bounds = Bounds::resolve(&settings, &jiff::tz::TimeZone::UTC)?;
+    /// assert_eq!((bounds.after, bounds.through), (CommitTs::new(tso as u64), None));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn resolve(settings: &BoundsSettings, zone: &TimeZone) -> Result<Self, Error> {
         let mut notes = Vec::new();
         let start =

@@ -42,6 +42,25 @@ impl CheckedRange {
     ///
     /// # Errors
     /// If the source cannot be read, or if the range is incomplete and `allow_gaps` is not set.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// use binlog_range::{Bounds, CheckedRange, ClusterAccess, RangeSettings};
+    /// use binlog_range::{RunningPumps, Source};
+    ///
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// // Read from all pumps that are registered in PD.
+    /// let source = Source::Pumps { running: RunningPumps::Registered, stores: Vec::new() };
+    /// let pd_urls = vec!["http://10.0.0.1:2379".to_owned()];
+    /// let cluster = ClusterAccess { pd_urls, ..ClusterAccess::default() };
+    /// let settings = RangeSettings::new(source, cluster, Bounds::default());
+    ///
+    /// let checked = CheckedRange::open(&settings).await?;
+    /// println!("no binlogs are missing through {}", checked.range.through);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn open(settings: &RangeSettings) -> Result<Self, Error> {
         let mut checked = Self::open_unchecked(settings).await?;
         checked.check_and_wait(checked.requested_range.after, settings.allow_gaps).await?;

@@ -37,7 +37,8 @@
 //! # }
 //! ```
 //!
-//! `examples/print_binlogs.rs` is a complete program that reads the data directories of pumps.
+//! `examples/` has complete programs: `print_binlogs.rs` prints the data directories of pumps,
+//! `decode_rows.rs` decodes a range into rows, and `follow_pump.rs` is a custom CDC consumer.
 
 mod bounds;
 mod checked_range;

@@ -142,6 +142,31 @@ impl RangeReader {
     /// # Errors
     /// [`Error::Stalled`] if there are no binlogs for two minutes. The reader has already retried
     /// temporary errors.
+    ///
+    /// # Examples
+    /// ```
+    /// # use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let files = tempfile::tempdir()?;
+    /// # binlog_testkit::fixtures::unpack_drainer_files("seed", files.path())?;
+    /// # let dir = files.path().to_owned();
+    /// # let source = Source::Files { dir, decoding: Default::default() };
+    /// # let range = RangeSettings::new(source, ClusterAccess::default(), Bounds::default());
+    /// # let range = binlog_range::CheckedRange::open(&range).await?;
+    /// let mut reader = range.open_reader().await?;
+    /// let mut events = Vec::new();
+    /// loop {
+    ///     let batch = reader.next().await?;
+    ///     events.extend(batch.events);
+    ///     if batch.is_last {
+    ///         break;
+    ///     }
+    /// }
+    /// assert!(!events.is_empty());
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn next(&mut self) -> Result<EventBatch, Error> {
         let position = self.position;
         let mut batch = match &mut self.source {

@@ -93,6 +93,12 @@ fn value_field(value: &Value, column: &Column, field: fn(&str) -> String) -> Str
 }
 
 /// Returns `text` as a CSV field, quoted if necessary.
+///
+/// # Examples
+/// ```
+/// assert_eq!(binlog_render::csv_field("plain"), "plain");
+/// assert_eq!(binlog_render::csv_field("a, b"), r#""a, b""#);
+/// ```
 pub fn field(text: &str) -> String {
     if text.contains([',', '"', '\n', '\r']) {
         return format!("\"{}\"", text.replace('"', "\"\""));

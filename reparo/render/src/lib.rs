@@ -84,6 +84,32 @@ impl Format {
     ///
     /// # Errors
     /// If writing to `out` fails.
+    ///
+    /// # Examples
+    /// ```
+    /// # use binlog_catalog::{ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder};
+    /// # use binlog_catalog::{TableRef, Transaction, Value};
+    /// # use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
+    /// # let table = TableBuilder::new(TableId(1), "users", SchemaVersion(1));
+    /// # let table = table.column("id", ColumnType::int()).build().into();
+    /// # let table = TableRef { schema: "shop".into(), table };
+    /// # let kind = ChangeKind::Insert(vec![Some(Value::Int(7))]);
+    /// # let event = Event::Transaction(Transaction {
+    /// #     start_ts: StartTs::new(100),
+    /// #     commit_ts: CommitTs::new(105),
+    /// #     schema_version: SchemaVersion(1),
+    /// #     chunk: Chunk::WHOLE,
+    /// #     changes: vec![RowChange { table, kind }],
+    /// # });
+    /// // `event` inserts a row into shop.users.
+    /// let mut line = Vec::new();
+    /// binlog_render::Format::Json.write(&mut line, &event)?;
+    ///
+    /// let json: serde_json::Value = serde_json::from_slice(&line)?;
+    /// assert_eq!(json["type"], "insert");
+    /// assert_eq!(json["new"]["id"], 7);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn write(self, out: &mut dyn Write, event: &Event) -> io::Result<()> {
         if matches!(event, Event::Ddl(ddl) if ddl.early_index_drop) {
             return Ok(());

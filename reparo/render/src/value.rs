@@ -14,6 +14,15 @@ pub fn hex(bytes: &[u8]) -> String {
 
 /// Formats a value as MySQL displays it, except that BIT is a number and NULL is an empty string.
 /// ENUM and SET are numbers if their labels are unknown, as in binlog files.
+///
+/// # Examples
+/// ```
+/// use binlog_catalog::{Column, ColumnType, Value};
+///
+/// let column = Column { ty: ColumnType::enumeration(["new", "paid"]), ..Column::default() };
+/// assert_eq!(binlog_render::shown(&Value::Enum(2), &column), "paid");
+/// assert_eq!(binlog_render::shown(&Value::Null, &column), "");
+/// ```
 pub fn shown(value: &Value, column: &Column) -> String {
     match value {
         Value::Bit(number) => number.to_string(),

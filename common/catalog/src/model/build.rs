@@ -99,6 +99,19 @@ impl ColumnType {
 }
 
 /// Builds a table column by column. Columns and indexes get the IDs 1, 2, 3, …
+///
+/// # Examples
+/// ```
+/// use binlog_catalog::{ColumnType, TableBuilder};
+/// use binlog_types::{SchemaVersion, TableId};
+///
+/// let table = TableBuilder::new(TableId(10), "users", SchemaVersion(1))
+///     .column("id", ColumnType::bigint())
+///     .column("name", ColumnType::varchar(20))
+///     .primary_key(&["id"])
+///     .build();
+/// assert_eq!(table.key_columns(), Some(vec![0]));
+/// ```
 #[derive(Clone, Debug)]
 pub struct TableBuilder {
     table: Table,
