@@ -23,7 +23,7 @@ pub(super) struct Flaw {
 pub(super) enum FlawKind {
     /// A torn write: the rest of the file was never synced, and a power failure lost some of its
     /// sectors.
-    TornEnd,
+    TornWrite,
     /// One bit of the byte at `offset` has flipped. The value is the bit's index, 0 to 7.
     FlippedBit(usize),
     /// An entry that may have been durable is lost. So neither the entries after it nor
@@ -38,7 +38,9 @@ impl fmt::Display for Flaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let place = format!("offset {} of {}", self.offset, self.path.display());
         match self.kind {
-            FlawKind::TornEnd => write!(f, "a power failure has interrupted the write at {place}"),
+            FlawKind::TornWrite => {
+                write!(f, "a power failure has interrupted the write at {place}")
+            }
             FlawKind::FlippedBit(bit) => write!(f, "bit {bit} of the byte at {place} has flipped"),
             FlawKind::LostEntry { .. } => write!(f, "the entry at {place} is damaged"),
             FlawKind::DamagedTrailer => write!(f, "the end of {} is damaged", self.path.display()),
@@ -68,7 +70,7 @@ impl Flaw {
     }
 
     /// Repairs the file at `path`, which is the damaged file or a copy of it.
-    fn mend(&self, path: &Path) -> io::Result<File> {
+    fn repair(&self, path: &Path) -> io::Result<File> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
         if let FlawKind::FlippedBit(bit) = self.kind {
             let mut byte = [0];
@@ -98,12 +100,12 @@ impl Flaw {
 }
 
 /// Repairs the files in `dir`. If that would lose a durable write, fails and changes nothing.
-pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
+pub(super) fn repair_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
     if let Some(lost) = flaws.iter().find(|flaw| flaw.loses_writes()) {
         return Err(lost.to_error(dir));
     }
     for flaw in flaws {
-        if flaw.kind == FlawKind::TornEnd {
+        if flaw.kind == FlawKind::TornWrite {
             // These bytes may have been durable after all: a synced sector that the disk has lost
             // at the end of a file looks like a torn write.
             let copy = flaw.back_up(flaw.offset, |name| format!("cut-off-{name}"))?;
@@ -123,14 +125,14 @@ pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
         binlog_fs::sync_dir(dir).map_err(file_error(dir))?;
     }
     for flaw in flaws {
-        flaw.mend(&flaw.path).and_then(|file| file.sync_all()).map_err(file_error(&flaw.path))?;
+        flaw.repair(&flaw.path).and_then(|file| file.sync_all()).map_err(file_error(&flaw.path))?;
     }
     Ok(())
 }
 
 /// Creates a temporary directory with repaired copies of the damaged files in `dir`, and links to
 /// the others.
-pub(super) fn mend_in_copy(dir: &Path, flaws: &[Flaw]) -> Result<TempDir, Error> {
+pub(super) fn repair_in_copy(dir: &Path, flaws: &[Flaw]) -> Result<TempDir, Error> {
     let parent = std::env::temp_dir();
     let copy = binlog_fs::private_temp_dir(&parent, ".tmp").map_err(file_error(&parent))?;
     let follows_lost_entry = |path: &PathBuf| {
@@ -152,7 +154,7 @@ pub(super) fn mend_in_copy(dir: &Path, flaws: &[Flaw]) -> Result<TempDir, Error>
                 .and_then(|mut from| io::copy(&mut from, &mut File::create(&to)?))
                 .map_err(file_error(&to))?;
             for flaw in own_flaws {
-                flaw.mend(&to).map_err(file_error(&to))?;
+                flaw.repair(&to).map_err(file_error(&to))?;
             }
         } else if !follows_lost_entry(&from) {
             std::path::absolute(from)

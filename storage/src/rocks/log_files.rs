@@ -93,7 +93,7 @@ fn check_files(files: &[PathBuf], mark: &[u8], flaws: &mut Vec<Flaw>) -> Result<
             break;
         }
         if damage == Damage::LostSector {
-            flaws.push(Flaw { path: path.clone(), offset, kind: FlawKind::TornEnd });
+            flaws.push(Flaw { path: path.clone(), offset, kind: FlawKind::TornWrite });
         }
     }
     Ok(())

@@ -3,7 +3,7 @@
 //! [`Db`] opens the database with the options in `settings`, or through `read_only`. Before RocksDB
 //! reads any file, `log_files` and `log_entry` check the WAL and the MANIFEST, and `trailer` checks
 //! the SST files. `flaw` repairs the corruption that they find, while `lock` keeps other writers
-//! out. `cursor` iterates over entries, and `sorted_file` exports and ingests standalone SST files.
+//! out. `cursor` iterates over entries, and `sst_file` exports and ingests standalone SST files.
 //! `held_files` frees the space of deleted files incrementally. `copy_db` is a second, independent
 //! database.
 
@@ -23,7 +23,7 @@ mod log_files;
 mod metrics;
 mod read_only;
 mod settings;
-mod sorted_file;
+mod sst_file;
 mod trailer;
 
 use std::path::{Path, PathBuf};
@@ -42,7 +42,7 @@ pub(crate) use column_family::Cf;
 pub(crate) use cursor::{Cursor, OwnedEntry, ReadPattern};
 pub(crate) use read_only::DamageReport;
 pub(crate) use settings::DbSettings;
-pub(crate) use sorted_file::write_sorted_file;
+pub(crate) use sst_file::write_sst_file;
 
 /// Which failures a write survives once the call has returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub(crate) struct Db {
     held_files: HeldFiles,
     /// The directory that a read-only database reads in place of `dir`. This field is declared
     /// after `db`, so that the directory outlives the database.
-    _mended_copy: Option<TempDir>,
+    _repaired_copy: Option<TempDir>,
     /// The lock of a writable database. This field is declared after `db`, so that the lock
     /// outlives the database.
     _lock: Option<WriterLock>,
@@ -95,7 +95,7 @@ impl Db {
             };
             flaws.retain(|flaw| !flaw.is_damaged_trailer() || is_live(&flaw.path));
         }
-        flaw::mend_in_place(dir, &flaws)?;
+        flaw::repair_in_place(dir, &flaws)?;
         drop(rocksdb_lock);
         let options = settings.db_options();
         let families = Cf::ALL.map(|cf| (cf.name(), settings.family_options(cf)));
@@ -108,7 +108,7 @@ impl Db {
             reads_meta_copy: false,
             postpones_compactions: AtomicBool::new(false),
             held_files: HeldFiles::default(),
-            _mended_copy: None,
+            _repaired_copy: None,
             _lock: Some(lock),
         })
     }

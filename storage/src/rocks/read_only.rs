@@ -36,9 +36,9 @@ impl Db {
             return Err(Error::NotAStore { dir: dir.to_owned() });
         }
         let flaws = find_flaws(dir)?;
-        let mended_copy =
-            if flaws.is_empty() { None } else { Some(flaw::mend_in_copy(dir, &flaws)?) };
-        let read_dir = mended_copy.as_ref().map_or(dir, |copy| copy.path());
+        let repaired_copy =
+            if flaws.is_empty() { None } else { Some(flaw::repair_in_copy(dir, &flaws)?) };
+        let read_dir = repaired_copy.as_ref().map_or(dir, |copy| copy.path());
         let mut options = settings.db_options();
         options.create_if_missing(false);
         options.create_missing_column_families(false);
@@ -65,13 +65,13 @@ impl Db {
             reads_meta_copy: false,
             postpones_compactions: AtomicBool::new(false),
             held_files: HeldFiles::default(),
-            _mended_copy: mended_copy,
+            _repaired_copy: repaired_copy,
             _lock: None,
         };
         let mut report = DamageReport::default();
         for flaw in flaws {
             match &flaw.kind {
-                FlawKind::TornEnd => {}
+                FlawKind::TornWrite => {}
                 // The reads that need the file report it.
                 FlawKind::DamagedTrailer => {}
                 FlawKind::FlippedBit(_) => report.harmless.push(flaw.to_string()),

@@ -170,7 +170,7 @@ fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
 mod tests {
     use std::collections::HashSet;
 
-    use super::super::{DbSettings, write_sorted_file};
+    use super::super::{DbSettings, write_sst_file};
     use super::*;
 
     #[test]
@@ -178,7 +178,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         let value: Vec<u8> = (0..2 * MAX_BYTES).map(|_| rand::random()).collect();
-        write_sorted_file(&path, &DbSettings::small(), |put| put(b"key", &value)).unwrap();
+        write_sst_file(&path, &DbSettings::small(), |put| put(b"key", &value)).unwrap();
         let mut trailer = Trailer::read(&path).unwrap();
         assert!(trailer.offset > 0 && trailer.is_finished() && trailer.is_intact());
         let end = 8 * trailer.bytes.len();
@@ -205,7 +205,7 @@ mod tests {
     fn no_bit_is_corrected_if_two_fit_the_checksum() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
-        write_sorted_file(&path, &DbSettings::small(), |put| put(b"key", b"value")).unwrap();
+        write_sst_file(&path, &DbSettings::small(), |put| put(b"key", b"value")).unwrap();
         let mut trailer = Trailer::read(&path).unwrap();
         let PropertiesBlock { at, size, salt } = trailer.find_properties().unwrap();
         // Change the properties until two different flips give the same checksum.

@@ -92,7 +92,7 @@ impl Store {
         let Some(range) = self.first_part(range, max_bytes)? else { return Ok(None) };
         let mut scan = self.scan(range)?;
         let mut value = Vec::new();
-        rocks::write_sorted_file(path, &settings(), |put| {
+        rocks::write_sst_file(path, &settings(), |put| {
             put(&label::KEY, &label::encode(self.uuid(), range))?;
             loop {
                 let fragments = scan.next_batch(BATCH_BYTES)?;

@@ -14,7 +14,7 @@ pub(crate) type Put<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<(), Error>;
 
 /// Writes an SST file with the options of the column family `log`. `fill` supplies the entries, and
 /// must supply at least one.
-pub(crate) fn write_sorted_file<T>(
+pub(crate) fn write_sst_file<T>(
     path: &Path,
     settings: &DbSettings,
     fill: impl FnOnce(Put<'_>) -> Result<T, Error>,
@@ -29,7 +29,7 @@ pub(crate) fn write_sorted_file<T>(
 }
 
 impl Db {
-    /// Moves a file of [`write_sorted_file`] into the column family `log`.
+    /// Moves a file of [`write_sst_file`] into the column family `log`.
     pub(crate) fn ingest(&self, path: &Path) -> Result<(), Error> {
         if trailer::find_flaw(path).is_some() {
             let problem = "a checksum does not match".to_owned();
