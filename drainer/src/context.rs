@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_cluster::{Import, ImportTask, RunningNode};
 use binlog_mysql_server::Clients;
 use binlog_pump_client::{Member, SkippedCommits, StreamStatus};

@@ -64,6 +64,12 @@ mod rescue;
 mod settings;
 mod terminal;
 
+pub use binlog_condition::{BoundCondition, Condition, ConditionError};
+pub use binlog_error::Error;
+pub use binlog_error::undo::UndoError;
+pub use binlog_hints::common_flags::source_arguments;
+pub use binlog_hints::flashback::advice_for_losses;
+pub use binlog_hints::loss::Loss;
 pub use binlog_inspect::{
     Activity, ActivitySettings, BackupWindow, ChangeFormat, DdlSummary, DiffReport, DiffSettings,
     FollowedKey, LookSettings, LookSummary, TransactionSummary, Window, deletes_rows,
@@ -75,22 +81,16 @@ pub use binlog_restore::{
     Plan, ProveReport, ProveSettings, RestoreSettings, TableChanges, TableComparison,
     TableCopyReport, TableCopySettings, TableDigest,
 };
-pub use binlog_task::Error;
-pub use binlog_task::backup_to_load::BackupToLoad;
-pub use binlog_task::error::undo::UndoError;
-pub use binlog_task::hints::common_flags::source_arguments;
-pub use binlog_task::hints::flashback::advice_for_losses;
-pub use binlog_task::hints::loss::Loss;
-pub use binlog_task::output::text::Format;
-pub use binlog_task::reading::counts::{Counts, RowCounts};
-pub use binlog_task::reading::progress_bar::with_progress;
-pub use binlog_task::reading::summary::Summary;
-pub use binlog_task::request::undo_options::{AppZone, UndoOptions};
-pub use binlog_task::selection::condition::{BoundCondition, Condition, ConditionError};
-pub use binlog_task::selection::transaction_id::TransactionId;
-pub use binlog_task::state_tables::action_log::{ActionsSettings, actions};
-pub use binlog_types::utc;
+pub use binlog_runner::backup_to_load::BackupToLoad;
+pub use binlog_runner::counts::{Counts, RowCounts};
+pub use binlog_runner::progress_bar::with_progress;
+pub use binlog_runner::summary::Summary;
+pub use binlog_runner::text_output::Format;
+pub use binlog_selection::request::undo_options::{AppZone, UndoOptions};
+pub use binlog_state_tables::action_log::{ActionsSettings, actions};
+pub use binlog_types::{TransactionId, utc};
 pub use binlog_undo::{Conflict, UndoPlan, UndoReport, UndoScope, UndoSettings, write_undo_script};
+
 pub use command::{Command, shown_commands, shown_programs};
 #[doc(hidden)]
 pub use flags::Flags;

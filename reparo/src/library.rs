@@ -5,19 +5,20 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use binlog_catalog::Event;
+use binlog_error::Error;
 use binlog_inspect::{
     Activity, ActivityLimits, ActivitySettings, DiffReport, DiffSettings, LookSettings, LookSummary,
 };
 use binlog_net_changes::MemoryLimits;
+use binlog_render::masks::Masks;
 use binlog_restore::{
     BackupReport, BackupSettings, DrillReport, DrillSettings, Plan, ProveReport, ProveSettings,
     RestoreSettings, TableCopyReport, TableCopySettings,
 };
-use binlog_task::output::masks::Masks;
-use binlog_task::reading::summary::Summary;
-use binlog_task::request::undo_options::UndoOptions;
-use binlog_task::state_tables::action_log::ActionLog;
-use binlog_task::{Context, Error};
+use binlog_runner::Context;
+use binlog_runner::summary::Summary;
+use binlog_selection::request::undo_options::UndoOptions;
+use binlog_state_tables::action_log::ActionLog;
 use binlog_types::{ClockHandle, CommitTs, hide_values};
 use binlog_undo::{UndoPlan, UndoReport, UndoScope, UndoSettings};
 

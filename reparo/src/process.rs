@@ -8,17 +8,18 @@ use std::process::ExitCode;
 use binlog_cli::{
     EarlyExit, LogTo, error_text, init_terminal_logging, shutdown_signal, version_text,
 };
+use binlog_error::Error;
+use binlog_error::undo::UndoError;
+use binlog_hints::common_flags::CommonFlags;
+use binlog_hints::flashback::{advice_for_losses, announce_flashback};
 use binlog_inspect::{LookSummary, bytes_text};
 use binlog_restore::{DrillReport, TableCopy, allow_if_harmless};
+use binlog_runner::Context;
+use binlog_runner::counts::RowCounts;
+use binlog_runner::summary::Summary;
+use binlog_selection::request::undo_options::UndoOptions;
 use binlog_sql_client::Destination;
-use binlog_task::error::undo::UndoError;
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::hints::flashback::{advice_for_losses, announce_flashback};
-use binlog_task::reading::counts::RowCounts;
-use binlog_task::reading::summary::Summary;
-use binlog_task::request::undo_options::UndoOptions;
-use binlog_task::state_tables::action_log::{ActionLog, ActionOutcome, last_entry};
-use binlog_task::{Context, Error};
+use binlog_state_tables::action_log::{ActionLog, ActionOutcome, last_entry};
 use binlog_types::{CommitTs, Range, SystemClock, Ts, local_time};
 use binlog_undo::{UndoReport, UndoSettings};
 use binlog_undo_ddl::DdlUndoReport;
@@ -36,9 +37,10 @@ use crate::settings::{LogSettings, RunOptions, Task};
 const FILE_ONLY: &str = "reparo";
 
 /// The crates whose info messages appear on a terminal. Other crates show only warnings and errors.
-const VERBOSE_CRATES: [&str; 9] = [
+const VERBOSE_CRATES: [&str; 10] = [
     "binlog_reparo",
-    "binlog_task",
+    "binlog_runner",
+    "binlog_hints",
     "binlog_undo",
     "binlog_undo_ddl",
     "binlog_restore",

@@ -8,10 +8,10 @@ use binlog_inspect::incidents::incident_json;
 use binlog_inspect::{
     Activity, Authorship, DdlSummary, LoggedStatement, TransactionSummary, UpdateGroup,
 };
+use binlog_render::masks::Masks;
 use binlog_restore::{ProveReport, TableComparison, TableDigest};
-use binlog_task::output::masks::Masks;
-use binlog_task::reading::counts::RowCounts;
-use binlog_task::reading::summary::Summary;
+use binlog_runner::counts::RowCounts;
+use binlog_runner::summary::Summary;
 use binlog_types::{CommitTs, SourceGap, Ts, utc};
 use serde_json::{Value, json};
 

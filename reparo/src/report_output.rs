@@ -4,8 +4,8 @@ use std::fmt::Display;
 use std::io::Write;
 use std::path::Path;
 
-use binlog_task::Error;
-use binlog_task::output::text::open as open_output;
+use binlog_error::Error;
+use binlog_runner::text_output::open as open_output;
 use serde_json::Value;
 
 /// The destination and format of a report.

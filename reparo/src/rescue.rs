@@ -9,9 +9,9 @@ use binlog_rescue::{
     Cluster, GroupAnswers, Listing, Question, Request, RescueSettings, Verdict, group_lines,
     is_wrong_password, preview,
 };
+use binlog_runner::Context;
 use binlog_sql_client::Destination;
-use binlog_task::Context;
-use binlog_task::state_tables::action_log::{ActionLog, ActionOutcome};
+use binlog_state_tables::action_log::{ActionLog, ActionOutcome};
 
 use crate::report_output::ReportOutput;
 use crate::settings::rescue::{Consent, RescueTask};

@@ -1,7 +1,7 @@
 //! Determines what a DDL removed from each table. The incident list, the alert, the pump's saved
 //! copies and the undo all rely on [`damaged_tables`].
 
-use binlog_catalog::internals::new_column_ids;
+use binlog_catalog::column_pairs::new_column_ids;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, SchemaChange, Table, TableFilter, TableKind, TableRef};
 use serde_json::Value as Json;

@@ -3,9 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, VecDeque};
 
-use binlog_catalog::internals::{
-    QualifiedName, REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark, undone_job,
-};
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::{REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark, undone_job};
 use binlog_catalog::{
     ChangeKind, Ddl, Event, Row, SYSTEM_SCHEMAS, SchemaChange, TableRef, Transaction,
 };
@@ -344,7 +343,7 @@ pub fn deletes_data(query: &str) -> bool {
 /// Whether the table belongs to TiDB, BR or TiDB Binlog.
 pub(crate) fn is_internal(database: &str, table: &str) -> bool {
     database.starts_with(SCRATCH_PREFIX)
-        || database.starts_with(binlog_catalog::internals::BR_DATABASES)
+        || database.starts_with(binlog_catalog::history::imports::BR_DATABASES)
         || table.starts_with(SCRATCH_PREFIX)
         || SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(database))
 }

@@ -1,6 +1,6 @@
 //! Recognizes column type changes that may round or truncate values.
 
-use binlog_catalog::internals::new_column_ids;
+use binlog_catalog::column_pairs::new_column_ids;
 use binlog_catalog::{Column, ColumnType, Ddl, Table, tp};
 
 /// The columns of `before` that `ddl` has narrowed.

@@ -1,9 +1,11 @@
 //! Recognizes the DDLs that delete data. Only the statement text is used, because a pump or a
 //! binlog file may have nothing else.
 
-use binlog_catalog::ddl::{Statement, StatementEffect, Subject};
-use binlog_catalog::internals::{Cursor, QualifiedName, SCRATCH_PREFIX, SqlName as _, Verb};
+use binlog_catalog::cursor::Cursor;
+use binlog_catalog::ddl::{Statement, StatementEffect, Subject, Verb};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::sql::{Token, tokens};
+use binlog_catalog::undo_marks::SCRATCH_PREFIX;
 
 use super::accident::AccidentKind;
 

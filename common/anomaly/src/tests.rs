@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA};
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::REPARO_SCHEMA;
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, RowChange, TableBuilder, TableRef, Transaction, Value,
 };

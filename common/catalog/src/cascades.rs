@@ -6,8 +6,8 @@ use binlog_types::{CommitTs, Range, SchemaVersion, TableId};
 
 use crate::history::Versions;
 use crate::meta::{ForeignKey, cascading_keys};
+use crate::names::QualifiedName;
 use crate::packed::PackedTable;
-use crate::qualified_name::QualifiedName;
 use crate::{Error, SchemaHistory, Table};
 
 /// A foreign key with CASCADE or SET NULL, in one version of its table.

@@ -8,8 +8,8 @@ use std::collections::HashMap;
 
 use crate::cursor::Cursor;
 use crate::meta::job_type;
+use crate::names::SqlName as _;
 use crate::sql::{Token, tokens};
-use crate::sql_name::SqlName as _;
 use crate::{Column, Ddl, Table};
 
 /// Maps the old ID of each rewritten column to its new ID. Without the `ddl`, it misses a column

@@ -64,11 +64,15 @@
 //!
 //! `reparo/range/examples/follow_pump.rs` is a complete program that drives an [`Interpreter`].
 
-mod captured;
-mod cascades;
+#[doc(hidden)]
+pub mod captured;
+#[doc(hidden)]
+pub mod cascades;
 pub mod codec;
-mod column_pairs;
-mod cursor;
+#[doc(hidden)]
+pub mod column_pairs;
+#[doc(hidden)]
+pub mod cursor;
 #[doc(hidden)]
 pub mod ddl;
 mod ddl_text;
@@ -77,20 +81,20 @@ pub mod encode;
 pub mod equal_keys;
 mod error;
 mod filter;
-mod history;
 #[doc(hidden)]
-pub mod internals;
+pub mod history;
 mod interpret;
-mod later_names;
 pub mod meta;
 mod model;
+#[doc(hidden)]
+pub mod names;
 pub mod packed;
-mod qualified_name;
-mod row;
+#[doc(hidden)]
+pub mod row;
 pub mod sql;
-mod sql_name;
 mod tidb_clauses;
-mod undo_marks;
+#[doc(hidden)]
+pub mod undo_marks;
 mod value;
 
 pub use captured::{CapturedTables, TableList};

@@ -13,6 +13,8 @@ pub(crate) const MARK_TABLE: &str = "undo";
 pub const SCRATCH_PREFIX: &str = "_reparo_";
 /// The ID of a DDL undo is this prefix, followed by the DDL's commit_ts.
 pub const DDL_UNDO_PREFIX: &str = "ddl-";
+/// The state of a DDL undo while it fills a side table.
+pub const DDL_UNDO_COPYING: &str = "ddl-copying";
 /// The state of a DDL undo that has restored everything.
 pub const DDL_UNDO_FINISHED: &str = "ddl-finished";
 

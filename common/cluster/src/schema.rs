@@ -32,8 +32,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::internals::SchemaMarker;
-use binlog_catalog::meta::{self, JobStep};
+use binlog_catalog::meta::{self, JobStep, SchemaMarker};
 use binlog_proto::store::SchemaObject;
 use binlog_types::{ClockHandle, JobId, SchemaVersion, Ts};
 

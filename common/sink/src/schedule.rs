@@ -16,7 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 
 use crate::sql::names::TableName;
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{
     ChangeKind, Chunk, Ddl, Event, Row, RowChange, SchemaChange, Table, TableRef, Transaction,

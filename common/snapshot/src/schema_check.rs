@@ -9,8 +9,8 @@
 
 use std::collections::HashMap;
 
-use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::meta::parse_table;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Column, Table};
 use binlog_sql_client::definitions;
 use binlog_types::{SchemaVersion, TableId};

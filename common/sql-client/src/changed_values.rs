@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_types::server_message_without_values;
 use sqlx::Row as _;
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use binlog_catalog::ddl::unquoted_text;
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{Column, ColumnType, Index, IndexColumn, Table, flag, tp};
 

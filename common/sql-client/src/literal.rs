@@ -147,6 +147,11 @@ fn push_display(out: &mut String, value: &impl std::fmt::Display) {
     let _ = write!(out, "{value}");
 }
 
+/// Replaces backslashes with slashes, because only some servers treat backslashes as escapes.
+pub fn without_backslashes(text: &str) -> String {
+    text.replace('\\', "/")
+}
+
 #[cfg(test)]
 mod tests {
     use binlog_catalog::ColumnType;

@@ -1,7 +1,7 @@
 //! Rewrites a CREATE VIEW whose DEFINER does not exist downstream, or cannot be set by the sink's
 //! account.
 
-use binlog_catalog::internals::Cursor;
+use binlog_catalog::cursor::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 
 /// Replaces the definer of a CREATE VIEW with `SQL SECURITY INVOKER`. Returns `None` if `sql` is no

@@ -40,6 +40,7 @@ mod ssl_mode;
 mod stable_hash;
 mod time;
 mod tls;
+mod transaction_id;
 mod ts;
 #[doc(hidden)]
 pub mod varint;
@@ -70,5 +71,6 @@ pub use time::{
     parse_retention, parse_ts, parse_zone, set_output_zone, time_in_zone, utc, with_date,
 };
 pub use tls::TlsConfig;
+pub use transaction_id::TransactionId;
 pub use ts::{CommitTs, Range, RecordId, StartTs, Ts};
 pub use zone::Zone;

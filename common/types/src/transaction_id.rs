@@ -1,9 +1,9 @@
-//! One value of `-txn`.
+//! How a user names a transaction, as in reparo's `-txn`.
 
 use std::fmt;
 use std::str::FromStr;
 
-use binlog_types::{CommitTs, RecordId, StartTs};
+use crate::ts::{CommitTs, RecordId, StartTs};
 
 /// Identifies a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{Ddl, Index, TableRef, flag};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};

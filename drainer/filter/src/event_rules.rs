@@ -1,8 +1,8 @@
 //! Per-table rules that skip events by kind, and DDLs by their SQL text. They are configured in
 //! `[[syncer.table-migrate-rule]]` and `[syncer.binlog-filter-rule.NAME]`.
 
-use binlog_catalog::ddl::{join_batch, split_batch};
-use binlog_catalog::internals::{Cursor, Object, Verb};
+use binlog_catalog::cursor::Cursor;
+use binlog_catalog::ddl::{Object, Verb, join_batch, split_batch};
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{ChangeKind, Ddl, Event, SchemaChange, TableRef};
 use binlog_sink::ChangeFilter;

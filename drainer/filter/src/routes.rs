@@ -8,8 +8,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use binlog_catalog::cursor::Cursor;
 use binlog_catalog::ddl::{rename_databases, rename_tables};
-use binlog_catalog::internals::{Cursor, QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Database, Ddl, Event, Remarks, SchemaChange, Table, TableKind, TableRef};
 use binlog_snapshot::TablePair;

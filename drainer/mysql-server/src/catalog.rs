@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::packed::unpack_json;
 use binlog_catalog::{Table, TableKind, TableRef};
 use binlog_mysql_query::charset::Collation;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_sink::{Doubts, RecycleBin, SinkOptions};
 use binlog_snapshot::{Fill, Pace};
 use binlog_sql_client::{Destination, Session};

@@ -6,7 +6,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Event, Start};
 use binlog_filter::Routes;
 use binlog_proto::store::{Selection, TablePattern, TableSelection};

@@ -2,7 +2,7 @@
 //! translates them like any upstream DDL.
 
 use binlog_catalog::ddl::{creation_order, rename_tables};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, TableRef};
 use binlog_filter::Routes;
 use binlog_sink::{Sink, SinkOptions};

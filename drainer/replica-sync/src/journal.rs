@@ -12,7 +12,7 @@ mod selection;
 
 use std::sync::Arc;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_sql_client::{Destination, OwnTable, Session};
 use binlog_upstream::{Failure, Lease};
 use parking_lot::Mutex;

@@ -4,7 +4,7 @@
 //! and a repair backfills their older rows. A table that already has rows downstream is flagged as
 //! `differs`, which prevents repairs unless the drainer runs with `-repair`.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 use binlog_upstream::{Failure, stores_rows};
 

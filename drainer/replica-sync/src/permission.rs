@@ -3,7 +3,7 @@
 //! The decision depends on the configuration and on the suspect flags, which are stored downstream,
 //! so the protection survives the loss of the data directory.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_types::{ByteSize, CommitTs, Doubt, DoubtCause};
 use binlog_upstream::Failure;
 

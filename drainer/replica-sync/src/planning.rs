@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 use binlog_upstream::Failure;
 use tokio::time::{Instant, sleep};

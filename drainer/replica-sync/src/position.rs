@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_catalog::TableRef;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_snapshot::SnapshotReader;
 use binlog_types::CommitTs;
 use binlog_upstream::{Failure, GcHold};

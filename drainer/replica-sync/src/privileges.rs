@@ -1,6 +1,6 @@
 //! Checks the privileges of the upstream and downstream accounts before a copy writes anything.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{TableKind, TableRef};
 use binlog_sql_client::{Destination, Grants, Session};
 use binlog_upstream::Failure;

@@ -1,7 +1,7 @@
 //! Accepts the requests from `binlogctl copy-table`, `compare` and `cancel`. They survive a
 //! restart.
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::{TableKind, TableRef};
 use binlog_sink::ChangeFilter as _;
 use binlog_sql_client::Destination;

@@ -4,7 +4,7 @@
 //! The result, the completion of its request, and the follow-up request or advice are published
 //! atomically, so the status never shows a table as unattended between its check and its copy.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_status_page::TableReport;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 use binlog_upstream::Failure;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::Value;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_snapshot::TablePair;
 use binlog_sql_client::Grants;
 use binlog_types::{Backoff, CommitTs};

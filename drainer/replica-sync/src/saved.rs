@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_sink::saved_tables::{TABLE_PREFIX, name};
 use binlog_types::{CommitTs, Ts, is_plausible_ts};
 use binlog_upstream::Failure;

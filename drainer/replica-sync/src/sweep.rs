@@ -4,7 +4,7 @@
 //! until all of them have a result, and is then transferred to the tables that differ. A sweep
 //! therefore needs no space in the list of flags, however many tables there are.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 use binlog_upstream::Failure;
 

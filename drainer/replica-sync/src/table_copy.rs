@@ -12,7 +12,7 @@ mod swapping;
 
 use std::sync::Arc;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_snapshot::{Blueprint, TablePair};
 use binlog_types::CommitTs;
 use binlog_upstream::{Failure, GcHold};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use binlog_catalog::ddl::creation_order;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{TableKind, TableRef};
 use binlog_snapshot::SnapshotReader;
 use binlog_sql_client::Session;

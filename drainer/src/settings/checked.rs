@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{TableFilter, UnknownDdlPolicy};
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
 use binlog_filter::{EventFilterSettings, EventRules, Routes};

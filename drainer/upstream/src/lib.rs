@@ -13,8 +13,8 @@ mod gc;
 mod leases;
 mod schema;
 
-use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::meta::JobStep;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{TableFilter, TableRef};
 use binlog_cluster::{PdClient, Registry, TikvClient};
 use binlog_snapshot::SnapshotReader;

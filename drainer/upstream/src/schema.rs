@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::{Database, TableFilter, TableKind, TableRef, meta};
 use binlog_cluster::{SchemaSnapshot, TikvClient};
 use binlog_proto::store::ObjectKind;

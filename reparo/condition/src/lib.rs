@@ -10,6 +10,8 @@
 //! - Dates and times are compared chronologically. TIMESTAMP values are in UTC.
 //! - Strings are compared byte for byte, unless the column's collation ends in `_ci`.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! `parse` and `parse_operand` turn the text into the tree that `expression` defines. This file
 //! binds the tree to a table's columns, and evaluates it with the rules in `compare` and
 //! `arithmetic`.
@@ -21,7 +23,7 @@ mod fraction;
 mod parse;
 mod parse_operand;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{ChangeKind, Row, Table};
 
 use compare::{compare, like};

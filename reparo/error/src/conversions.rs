@@ -4,7 +4,7 @@ use binlog_sink::MapperError;
 use binlog_snapshot::Error as Snapshot;
 use binlog_types::CommitTs;
 
-use crate::error::Error;
+use crate::Error;
 
 impl From<MapperError> for Error {
     fn from(error: MapperError) -> Self {

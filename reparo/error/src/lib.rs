@@ -1,12 +1,13 @@
-//! The error type of all commands.
+//! The error type of all of reparo's commands.
+//!
+//! This crate is internal: its items may change in any release.
 //!
 //! This file defines [`Error`], `messages` has its messages, and `conversions` maps the errors of
 //! lower crates to it. `undo`, `undo_ddl` and `in_place` define the nested error types.
 //!
-//! [`Error`] is the public `binlog_reparo::Error`, which released functions in this crate and in
-//! the command crates return. It must therefore be defined in a crate that all commands depend on,
-//! together with the types in its variants. A command that is not part of the library API needs no
-//! variant here.
+//! [`Error`] is the public `binlog_reparo::Error`, which released functions in several crates
+//! return. It must therefore be defined in a crate that all commands depend on, together with the
+//! types in its variants. A command that is not part of the library API needs no variant here.
 
 mod conversions;
 pub mod in_place;
@@ -14,14 +15,15 @@ mod messages;
 pub mod undo;
 pub mod undo_ddl;
 
+use std::io;
 use std::path::PathBuf;
 
+use binlog_condition::ConditionError;
 use binlog_types::CommitTs;
 
-use crate::error::in_place::InPlaceError;
-use crate::error::undo::UndoError;
-use crate::error::undo_ddl::DdlUndoError;
-use crate::selection::condition::ConditionError;
+use crate::in_place::InPlaceError;
+use crate::undo::UndoError;
+use crate::undo_ddl::DdlUndoError;
 
 impl Error {
     /// Returns a closure that wraps a downstream error. Everything at or below `position` is
@@ -36,6 +38,12 @@ impl Error {
     pub fn own_table(source: impl Into<binlog_sink::Error>) -> Self {
         Error::RestoreTable { source: source.into() }
     }
+}
+
+/// The error for an entry of a temporary file that cannot be decoded.
+pub fn damaged_temporary_file() -> Error {
+    let source = io::Error::new(io::ErrorKind::InvalidData, "another program changed it");
+    Error::Output { path: "a temporary file".to_owned(), source }
 }
 
 /// Why a command failed. Anything restored before the error remains downstream.
@@ -93,7 +101,7 @@ pub enum Error {
         path: String,
         /// The cause.
         #[source]
-        source: std::io::Error,
+        source: io::Error,
     },
     /// Parquet files cannot be written. The cause is boxed, because not every build has its type.
     #[error(transparent)]
@@ -106,7 +114,7 @@ pub enum Error {
         /// The directory of the files.
         directory: PathBuf,
         /// The cause.
-        source: std::io::Error,
+        source: io::Error,
     },
     /// Never returned, because temporary files have no size limit. Kept for compatibility.
     TooManyRows {

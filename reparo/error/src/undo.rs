@@ -4,9 +4,7 @@
 //! [`UndoError::Conflicts`]. All three say what has changed in the database. The first two wrap the
 //! cause.
 
-use binlog_types::ByteSize;
-
-use crate::selection::transaction_id::TransactionId;
+use binlog_types::{ByteSize, TransactionId};
 
 /// The underlying error. It can be of any type, because reading the binlogs may fail, too.
 type Cause = Box<dyn std::error::Error + Send + Sync>;

@@ -5,13 +5,13 @@ use std::path::Path;
 use binlog_catalog::sql::backtick;
 use binlog_cli::{pd_addresses, shell_word, tls_files, without_password};
 use binlog_range::{RangeSettings, RunningPumps, Source};
+use binlog_runner::Context;
+use binlog_runner::backup_to_load::BackupToLoad;
+use binlog_runner::inherited_flags::InheritedFlag;
+use binlog_selection::request::tables::TableRequest;
 use binlog_sql_client::MySqlDestination;
 
-use crate::backup_to_load::BackupToLoad;
-use crate::context::Context;
-use crate::hints::flashback::split_name;
-use crate::hints::inherited_flags::InheritedFlag;
-use crate::request::tables::TableRequest;
+use crate::flashback::split_name;
 
 /// The placeholder for the database URL in a suggested command, if the user has given none.
 pub const UNKNOWN_SERVER: &str = "mysql://USER@HOST:PORT";

@@ -1,13 +1,14 @@
 //! Hints in reports: the reparo command or TiDB statement to run next.
 //!
-//! `suggestions` builds a request for each step. `shell` formats the request as a command line and
-//! adds the report's `common_flags`, which include the program's `inherited_flags`. `flashback`
-//! suggests SQL statements that recover a `loss`, which is data that a DDL has removed.
-//! `missing_binlogs` has the hints for commands that cannot tolerate gaps.
+//! This crate is internal: its items may change in any release.
+//!
+//! [`suggestions`] builds a request for each step. [`shell`] formats the request as a command line
+//! and adds the report's [`common_flags`]. [`flashback`] suggests SQL statements that recover a
+//! [`loss`], which is data that a DDL has removed. [`missing_binlogs`] has the hints for commands
+//! that cannot tolerate gaps.
 
 pub mod common_flags;
 pub mod flashback;
-pub mod inherited_flags;
 pub mod loss;
 pub mod missing_binlogs;
 pub mod shell;

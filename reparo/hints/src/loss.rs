@@ -3,7 +3,7 @@
 use std::fmt;
 
 use binlog_catalog::TableRef;
-use binlog_catalog::internals::has_ttl;
+use binlog_catalog::history::ttl::has_ttl;
 use binlog_sql_client::names::mysql_table;
 use binlog_types::{CommitTs, local_time};
 

@@ -4,11 +4,11 @@ use std::fmt::Display;
 use std::path::PathBuf;
 
 use binlog_cli::shell_word;
+use binlog_selection::request::undo_options::AppZone;
+use binlog_selection::request::{Histogram, Request};
 use binlog_types::CommitTs;
 
-use crate::hints::common_flags::{CommonFlags, FlagOrder, UNKNOWN_SERVER};
-use crate::request::undo_options::AppZone;
-use crate::request::{Histogram, Request};
+use crate::common_flags::{CommonFlags, FlagOrder, UNKNOWN_SERVER};
 
 /// In a report, these flags come first, in this order.
 const REPORT_ORDER: [&str; 13] = [

@@ -2,12 +2,11 @@
 
 use std::path::Path;
 
-use binlog_types::CommitTs;
+use binlog_selection::request::Request;
+use binlog_types::{CommitTs, TransactionId};
 
-use crate::hints::common_flags::{CommonFlags, UNKNOWN_SERVER, table_argument};
-use crate::hints::shell::{Subcommand, Target, shell_command};
-use crate::request::Request;
-use crate::selection::transaction_id::TransactionId;
+use crate::common_flags::{CommonFlags, UNKNOWN_SERVER, table_argument};
+use crate::shell::{Subcommand, Target, shell_command};
 
 /// Returns the command that shows when `table` changed.
 pub fn activity(common: &CommonFlags, table: &str) -> String {
@@ -82,9 +81,9 @@ fn after_backup(backup: &Path) -> Request {
 #[cfg(test)]
 mod tests {
     use binlog_range::{Bounds, ClusterAccess, RangeSettings, RunningPumps, Source};
+    use binlog_runner::Context;
 
     use super::*;
-    use crate::context::Context;
 
     #[test]
     fn commands_name_the_same_source() {

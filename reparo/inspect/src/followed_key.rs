@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{ChangeKind, Row, RowChange, Table};
 use binlog_range::{RowKey, fold_text};
 use binlog_types::TableId;

@@ -3,16 +3,16 @@
 use std::path::PathBuf;
 
 use binlog_catalog::{Event, RowChange, Transaction};
+use binlog_condition::Condition;
+use binlog_error::Error;
 use binlog_range::{CheckedRange, RangeFeed, RangeSettings, ReadBytes};
-use binlog_task::output::masks::{EventMask, Masks};
-use binlog_task::output::row_text::{change_text, values_text};
-use binlog_task::reading::read_events::read_batches;
-use binlog_task::reading::summary::Summary;
-use binlog_task::selection::change_filter::ChangeFilter;
-use binlog_task::selection::condition::Condition;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_task::{Context, Error};
-use binlog_types::{ByteSize, CommitTs, Range, RecordId, SourceGap, local_time};
+use binlog_render::masks::{EventMask, Masks};
+use binlog_render::row_text::{change_text, values_text};
+use binlog_runner::Context;
+use binlog_runner::read_events::read_batches;
+use binlog_runner::summary::Summary;
+use binlog_selection::change_filter::ChangeFilter;
+use binlog_types::{ByteSize, CommitTs, Range, RecordId, SourceGap, TransactionId, local_time};
 
 use crate::change_output::{self, ChangeFormat, Rows};
 use crate::followed_key::FollowedKey;

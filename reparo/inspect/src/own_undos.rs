@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use binlog_catalog::internals::{UndoMark, is_undo_mark};
+use binlog_catalog::undo_marks::{UndoMark, is_undo_mark};
 use binlog_catalog::{Event, SchemaChange, TableFilter, Transaction};
 use binlog_pump_client::filter_event;
 use binlog_types::RecordId;

@@ -3,9 +3,9 @@
 
 use std::path::PathBuf;
 
+use binlog_error::Error;
 use binlog_range::RangeSettings;
-use binlog_task::Error;
-use binlog_task::request::{Histogram, Request};
+use binlog_selection::request::{Histogram, Request};
 
 use crate::activity::ActivitySettings;
 use crate::change_output::ChangeFormat;

@@ -1,7 +1,7 @@
 //! Prepares users' statements for a report.
 
 use binlog_catalog::sql::{Token, TokenKind, tokens};
-use binlog_task::output::masks::looks_like_a_secret;
+use binlog_render::masks::looks_like_a_secret;
 use binlog_types::HIDDEN_VALUE;
 
 /// TiDB appends the values of a prepared statement after this, partly without quotes.

@@ -27,7 +27,8 @@ mod tikv;
 
 use binlog_capture::Reach;
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::{Cascade, QualifiedName};
+use binlog_catalog::cascades::Cascade;
+use binlog_catalog::names::QualifiedName;
 use binlog_index::Selection;
 use binlog_types::{ClusterId, CommitTs, Doubt, Range, SourceGap};
 

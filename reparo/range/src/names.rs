@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::internals::{REPARO_SCHEMA, SqlName as _};
+use binlog_catalog::names::SqlName as _;
+use binlog_catalog::undo_marks::REPARO_SCHEMA;
 use binlog_catalog::{SchemaHistory, TableFilter, wildcard_pattern};
 use binlog_formats::files::{Archive, Part};
 use binlog_index::Selection;

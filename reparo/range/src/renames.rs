@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use binlog_catalog::ddl::rename_databases;
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Database, Ddl, Event, Remarks, SchemaChange, TableRef};
 
 use crate::error::Error;

@@ -41,10 +41,14 @@
 
 mod csv;
 mod json;
+#[doc(hidden)]
+pub mod masks;
 #[cfg(feature = "parquet")]
 #[doc(hidden)]
 pub mod parquet;
 mod print;
+#[doc(hidden)]
+pub mod row_text;
 #[cfg(test)]
 mod samples;
 mod text;

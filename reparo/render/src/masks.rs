@@ -8,12 +8,10 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use binlog_catalog::internals::SCRATCH_PREFIX;
+use binlog_catalog::undo_marks::SCRATCH_PREFIX;
 use binlog_catalog::{ChangeKind, ColumnType, Event, NamePattern, RowChange, TableRef, Value};
 use binlog_types::HIDDEN_VALUE;
 use bytes::Bytes;
-
-use crate::error::Error;
 
 /// The columns to hide.
 #[derive(Clone, Debug, Default)]
@@ -40,8 +38,8 @@ impl Masks {
     /// mask that matches `OLD` also applies to `NEW`.
     ///
     /// # Errors
-    /// [`Error::Config`] if a mask is not of the form `DB.TABLE.COLUMN`.
-    pub fn parse(texts: &[String], renames: &[String]) -> Result<Self, Error> {
+    /// A message for the user, if a mask is not of the form `DB.TABLE.COLUMN`.
+    pub fn parse(texts: &[String], renames: &[String]) -> Result<Self, String> {
         let mut masks = Vec::new();
         for text in texts {
             let names: Vec<&str> = text.split('.').collect();
@@ -80,7 +78,7 @@ impl Masks {
 
     /// Whether a column is masked. If `database` is `None`, only the table and column names must
     /// match.
-    pub(crate) fn hides(&self, database: Option<&str>, table: &str, column: &str) -> bool {
+    pub fn hides(&self, database: Option<&str>, table: &str, column: &str) -> bool {
         if self.hides_secrets && looks_like_a_secret(column) {
             return true;
         }
@@ -106,7 +104,7 @@ impl Masks {
     }
 
     /// Warns if a mask names a column that a table in `event` lacks. The name is probably a typo.
-    pub(crate) fn warn_unknown_columns(&self, event: &Event) {
+    pub fn warn_unknown_columns(&self, event: &Event) {
         let Event::Transaction(transaction) = event else { return };
         if self.is_empty() {
             return;
@@ -153,10 +151,8 @@ pub fn looks_like_a_secret(column: &str) -> bool {
         || column.split('_').any(|word| WORDS.contains(&word))
 }
 
-fn invalid(text: &str) -> Error {
-    Error::Config(format!(
-        "-mask: {text:?} is not DB.TABLE.COLUMN, such as shop.users.email or '*.*.email'"
-    ))
+fn invalid(text: &str) -> String {
+    format!("-mask: {text:?} is not DB.TABLE.COLUMN, such as shop.users.email or '*.*.email'")
 }
 
 /// Replaces the values of hidden columns in events.
@@ -242,7 +238,7 @@ mod tests {
 
     use super::*;
 
-    fn masks(texts: &[&str], renames: &[&str]) -> Result<Masks, Error> {
+    fn masks(texts: &[&str], renames: &[&str]) -> Result<Masks, String> {
         let owned =
             |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
         Masks::parse(&owned(texts), &owned(renames))
@@ -324,12 +320,9 @@ mod tests {
         let mut mask =
             EventMask::new(masks(&["shop.users.email", "*.*.salary", "*.*.photo"], &[]).unwrap());
         let masked = mask.apply(&event);
-        for format in [
-            binlog_render::Format::Text,
-            binlog_render::Format::Print,
-            binlog_render::Format::Json,
-            binlog_render::Format::Csv,
-        ] {
+        for format in
+            [crate::Format::Text, crate::Format::Print, crate::Format::Json, crate::Format::Csv]
+        {
             let mut out = Vec::new();
             format.write(&mut out, &masked).unwrap();
             let text = String::from_utf8(out).unwrap();

@@ -3,7 +3,7 @@
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Table, Value};
 use binlog_types::HIDDEN_VALUE;
 
-use crate::output::masks::Masks;
+use crate::masks::Masks;
 
 /// Identifies a row by its key columns, for example `(id = 5)`. For a keyless table, uses the first
 /// four columns.

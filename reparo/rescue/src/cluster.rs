@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_range::{Bounds, RangeFeed, RangeSettings, RunningPumps, Source};
 use binlog_snapshot::SnapshotReader;
 use binlog_sql_client::error_class::server_code;

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use binlog_cli::text::{TEXT_WIDTH, counted, truncated};
 use binlog_inspect::incidents::{sample_text, summary_of};
-use binlog_task::output::masks::Masks;
+use binlog_render::masks::Masks;
 use binlog_txn_correlation::{Group, Label, Reason};
 use binlog_types::local_time;
 use serde_json::{Value, json};

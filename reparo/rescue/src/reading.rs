@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Result, bail, ensure};
 use binlog_anomaly::incidents::HarmfulDdl;
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_range::{CheckedRange, Error as RangeError, Selection};
+use binlog_row_changes::side_table::CopiedTable;
 use binlog_row_history::{Facts, History, Plan, Targets};
-use binlog_task::Context;
-use binlog_task::reading::read_events::read_batches;
+use binlog_runner::Context;
+use binlog_runner::read_events::read_batches;
 use binlog_types::{CommitTs, Range};
-use binlog_undo_ddl::{CopiedTable, parts};
+use binlog_undo_ddl::{parts, read_copied_tables};
 
 use crate::cluster::{Cluster, filter_of};
 use crate::plans::Plans;
@@ -95,7 +96,7 @@ async fn facts_of(
     let mut facts = Facts { memory: cluster.settings.memory.clone(), ..Facts::default() };
     if !cluster.session.is_sqlite() {
         facts.foreign_keys = cluster.session.enforced_foreign_keys().await?;
-        facts.copies = CopiedTable::read_all(&mut cluster.session).await?;
+        facts.copies = read_copied_tables(&mut cluster.session).await?;
         let pd = cluster.settings.range.cluster.pd().await?;
         facts.compares_bytes = context.old_collations || binlog_cluster::compares_bytes(pd).await;
     }

@@ -7,8 +7,8 @@ use anyhow::Result;
 use binlog_anomaly::incidents::{Run, Verb, sample_of};
 use binlog_catalog::{Event, RowChange, Transaction};
 use binlog_range::CheckedRange;
-use binlog_task::Context;
-use binlog_task::reading::read_events::read_events;
+use binlog_runner::Context;
+use binlog_runner::read_events::read_events;
 use binlog_types::{Range, RecordId};
 
 /// Reading through a gap this long is cheaper than opening a new reader, which must fetch the

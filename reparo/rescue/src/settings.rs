@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use binlog_condition::Condition;
 use binlog_net_changes::MemoryLimits;
 use binlog_range::RangeSettings;
+use binlog_selection::request::undo_options::UndoOptions;
 use binlog_sql_client::Destination;
-use binlog_task::request::undo_options::UndoOptions;
-use binlog_task::selection::condition::Condition;
 use binlog_types::CommitTs;
 
 /// The default of [`RescueSettings::batch_rows`].

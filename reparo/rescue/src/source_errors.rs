@@ -1,7 +1,7 @@
 //! Errors for a source from which binlogs are missing.
 
+use binlog_hints::missing_binlogs::without_allow_gaps;
 use binlog_range::Error as RangeError;
-use binlog_task::hints::missing_binlogs::without_allow_gaps;
 use binlog_types::SourceGap;
 
 /// Adapts the hint in `error` to a rescue.

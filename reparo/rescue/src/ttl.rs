@@ -13,14 +13,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use binlog_anomaly::incidents::{Effect, HarmfulDdl, Run, Verb};
-use binlog_catalog::internals::{QualifiedName, TtlRule};
+use binlog_catalog::history::ttl::TtlRule;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{ChangeKind, Event, RowChange, TableFilter};
 use binlog_range::{CheckedRange, RangeFeed, Source};
+use binlog_runner::Context;
+use binlog_runner::read_events::read_events;
 use binlog_sql_client::error_class::{MISSING_OBJECT, server_code};
 use binlog_sql_client::literal;
-use binlog_task::Context;
-use binlog_task::reading::read_events::read_events;
-use binlog_task::state_tables::own_tables::{UNDO, mark_statement};
+use binlog_state_tables::own_tables::{UNDO, mark_statement};
 use binlog_types::{Range, RecordId, TableId, Ts};
 
 use crate::cluster::Cluster;

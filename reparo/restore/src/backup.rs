@@ -5,12 +5,13 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use binlog_error::Error;
+use binlog_hints::suggestions;
 use binlog_object_store::Location;
 use binlog_range::RangeSettings;
+use binlog_runner::Context;
 use binlog_snapshot::{BackupDirectory, Dump, KeptVersions, SnapshotReader, SourceTable};
 use binlog_sql_client::MySqlDestination;
-use binlog_task::hints::suggestions;
-use binlog_task::{Context, Error};
 use binlog_types::{ByteSize, ClockHandle, CommitTs, local_time};
 use tokio::time::Instant;
 

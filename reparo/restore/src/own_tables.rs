@@ -1,5 +1,5 @@
 //! The downstream state tables of restores and drills, in addition to those that [all commands
-//! share](binlog_task::state_tables::own_tables).
+//! share](binlog_state_tables::own_tables).
 
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::OwnTable;

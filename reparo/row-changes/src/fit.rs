@@ -1,8 +1,5 @@
 //! The value ranges of column types, and validation of a change against the current columns.
 
-#[cfg(test)]
-mod tests;
-
 use std::ops::RangeInclusive;
 
 use binlog_catalog::codec::PackedTime;
@@ -11,7 +8,7 @@ use binlog_net_changes::codec::put_value;
 use binlog_net_changes::equal_values::first_characters;
 use bytes::Bytes;
 
-use crate::sql::guarded_change::GuardedChange;
+use crate::guarded_change::GuardedChange;
 
 /// No JSON value has this type code.
 const PLACEHOLDER_CODE: u8 = 0;
@@ -59,18 +56,18 @@ fn implicit_default(column: &Column) -> Option<Value> {
 
 /// Returns a placeholder for a value that its column's type can no longer represent. It equals only
 /// the placeholder of the same value, and fits no column.
-pub(super) fn placeholder(value: &Value) -> Value {
+pub(crate) fn placeholder(value: &Value) -> Value {
     let mut body = Vec::new();
     put_value(&mut body, value);
     Value::Json(JsonBinary { type_code: PLACEHOLDER_CODE, body: body.into() })
 }
 
-pub(super) fn is_placeholder(value: &Value) -> bool {
+pub(crate) fn is_placeholder(value: &Value) -> bool {
     matches!(value, Value::Json(json) if json.type_code == PLACEHOLDER_CODE)
 }
 
 /// Whether a value that was converted to the type `ty` is within its limits.
-pub(super) fn fits(value: &Value, ty: &ColumnType) -> bool {
+pub(crate) fn fits(value: &Value, ty: &ColumnType) -> bool {
     match value {
         Value::Null => !ty.is_not_null(),
         Value::Int(number) => integer_range(ty).contains(&i128::from(*number)),
@@ -96,7 +93,7 @@ pub(super) fn fits(value: &Value, ty: &ColumnType) -> bool {
 }
 
 /// Returns what a column stores for a value without strict mode: the nearest value that fits.
-pub(super) fn clamp(value: Value, ty: &ColumnType) -> Value {
+pub(crate) fn clamp(value: Value, ty: &ColumnType) -> Value {
     if let Some(number) = integer_of(&value) {
         let range = integer_range(ty);
         let number = number.clamp(*range.start(), *range.end());
@@ -128,7 +125,7 @@ pub fn integer_of(value: &Value) -> Option<i128> {
 }
 
 /// Whether a character set can represent every character of a value.
-pub(super) fn is_in_charset(value: &Value, charset: &str) -> bool {
+pub(crate) fn is_in_charset(value: &Value, charset: &str) -> bool {
     let Value::Text(bytes) = value else { return true };
     let Ok(text) = str::from_utf8(bytes) else { return charset == "latin1" };
     let encoding = match charset {

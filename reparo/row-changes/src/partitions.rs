@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
-use binlog_catalog::internals::Partitioning;
 use binlog_catalog::meta::partition_ids;
+use binlog_catalog::row::Partitioning;
 use binlog_catalog::{ChangeKind, Row, Table, TableRef};
 use binlog_types::{CommitTs, local_time};
 
@@ -50,7 +50,7 @@ impl LostPartitions {
 
 /// The current partitions of a table, and which of them have selected changes.
 #[derive(Debug, Default)]
-pub(crate) struct Partitions {
+pub struct Partitions {
     partitioning: Option<Partitioning>,
     ids: HashSet<i64>,
     /// All partitions that certainly have no selected changes.
@@ -58,7 +58,8 @@ pub(crate) struct Partitions {
 }
 
 impl Partitions {
-    pub(crate) fn new(table: &Table) -> Self {
+    /// Starts with the partitions of `table`, none of which has selected changes.
+    pub fn new(table: &Table) -> Self {
         if !table.partitioned {
             return Partitions::default();
         }
@@ -66,7 +67,8 @@ impl Partitions {
         Partitions { partitioning, ids: ids_of(table), untouched: ids_of(table) }
     }
 
-    pub(crate) fn add_selected(&mut self, change: &ChangeKind) {
+    /// Records the partitions of a selected change.
+    pub fn add_selected(&mut self, change: &ChangeKind) {
         let Some(partitioning) = &self.partitioning else { return self.untouched.clear() };
         let rows = match change {
             ChangeKind::Insert(row) | ChangeKind::Delete(row) => [Some(row), None],
@@ -78,13 +80,14 @@ impl Partitions {
     }
 
     /// Records that partitions lost their rows. Returns whether selected rows may be among them.
-    pub(crate) fn lose(&mut self, lost: &LostPartitions) -> bool {
+    pub fn lose(&mut self, lost: &LostPartitions) -> bool {
         let is_touched = lost.ids.is_empty() || !lost.ids.is_subset(&self.untouched);
         self.untouched.extend(&lost.ids);
         is_touched
     }
 
-    pub(crate) fn set_version(&mut self, table: &Table) {
+    /// Follows the table to its next definition.
+    pub fn set_version(&mut self, table: &Table) {
         let mut next = Partitions::new(table);
         let touched = &self.ids - &self.untouched;
         // If a partition was reorganized, any of the new ones may have its rows.
@@ -95,7 +98,7 @@ impl Partitions {
     }
 
     /// Returns false only if the row certainly matches no partition.
-    pub(crate) fn accepts(&self, row: &Row) -> bool {
+    pub fn accepts(&self, row: &Row) -> bool {
         self.partitioning.as_ref().is_none_or(|present| present.partition_of(row).is_some())
     }
 }

@@ -9,19 +9,19 @@ use binlog_net_changes::codec::{put_u32, put_u64};
 use binlog_net_changes::equal_values::{Equality, key_index};
 use binlog_types::TableId;
 
-use crate::planning::conversions::successors::successors;
+use crate::successors::successors;
 
 /// The keys of the rows of all tables.
 #[derive(Debug, Default)]
-pub(crate) struct RowKeys {
+pub struct RowKeys {
     /// The cluster compares all strings bytewise.
-    pub(crate) ignores_collations: bool,
+    pub ignores_collations: bool,
     tables: HashMap<TableId, Identity>,
 }
 
 impl RowKeys {
     /// Follows the table that had the id `id` to its next definition.
-    pub(crate) fn set_version(&mut self, id: TableId, table: &Arc<Table>, ddl: Option<&Ddl>) {
+    pub fn set_version(&mut self, id: TableId, table: &Arc<Table>, ddl: Option<&Ddl>) {
         if let Some(mut identity) = self.tables.remove(&id) {
             identity.set_version(table, ddl, self.ignores_collations);
             self.tables.insert(table.id, identity);
@@ -29,14 +29,14 @@ impl RowKeys {
     }
 
     /// Carries the row keys of the table `id` over to `table`, which has the same columns.
-    pub(super) fn move_rows(&mut self, id: TableId, table: &Arc<Table>) {
+    pub fn move_rows(&mut self, id: TableId, table: &Arc<Table>) {
         if let Some(identity) = self.tables.remove(&id) {
             self.tables.insert(table.id, Identity { table: Arc::clone(table), ..identity });
         }
     }
 
     /// What identifies the rows of `table`, which must be its latest definition in the stream.
-    pub(crate) fn identity(&mut self, table: &Arc<Table>) -> &mut Identity {
+    pub fn identity(&mut self, table: &Arc<Table>) -> &mut Identity {
         let new = || Identity::new(table, self.ignores_collations);
         let identity = self.tables.entry(table.id).or_insert_with(new);
         identity.set_version(table, None, self.ignores_collations);
@@ -45,7 +45,7 @@ impl RowKeys {
 
     /// Returns the rows that a change affects. An update that changes the key, or any update of a
     /// keyless table, is treated as a delete of one row and an insert of another.
-    pub(crate) fn keyed_changes<'a>(&mut self, change: &'a RowChange) -> Vec<KeyedChange<'a>> {
+    pub fn keyed_changes<'a>(&mut self, change: &'a RowChange) -> Vec<KeyedChange<'a>> {
         let identity = self.identity(&change.table.table);
         let deletion = |key, row| KeyedChange { key, before: Some(row), after: None };
         let insertion = |key, row| KeyedChange { key, before: None, after: Some(row) };
@@ -65,7 +65,7 @@ impl RowKeys {
     }
 
     /// Whether a collation may have mapped different strings to the same key.
-    pub(super) fn has_folded(&self, id: TableId) -> bool {
+    pub fn has_folded(&self, id: TableId) -> bool {
         self.tables.get(&id).is_some_and(|identity| identity.has_folded)
     }
 }
@@ -88,8 +88,9 @@ pub struct Identity {
     /// The table's original ID. Repartitioning assigns a new one.
     first_id: TableId,
     /// Incremented by each DDL after which earlier rows can no longer be identified.
-    pub(super) generation: u32,
-    pub(crate) has_key: bool,
+    pub generation: u32,
+    /// Whether the table has a primary key or an equivalent unique index.
+    pub has_key: bool,
     parts: Vec<Part>,
     has_folded: bool,
 }

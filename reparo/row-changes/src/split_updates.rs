@@ -16,7 +16,7 @@ use binlog_types::{RecordId, TableId};
 pub type Link = u64;
 
 /// The link of an unselected update that changes a key, or whose table has none.
-pub(super) const LATER_MOVE: Link = Link::MAX;
+pub const LATER_MOVE: Link = Link::MAX;
 
 /// Where the other half of an update may be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -182,7 +182,7 @@ impl SplitUpdates {
     }
 
     /// The transaction to which a selected record is attributed for pairing.
-    pub(super) fn transaction_of(&self, record: RecordId) -> RecordId {
+    pub fn transaction_of(&self, record: RecordId) -> RecordId {
         if self.pairing == Pairing::InSelection { RecordId::default() } else { record }
     }
 

@@ -1,6 +1,6 @@
 //! Maps the columns of a table to those of its next definition.
 
-use binlog_catalog::internals::new_column_ids;
+use binlog_catalog::column_pairs::new_column_ids;
 use binlog_catalog::{Column, Ddl, Table};
 
 /// Returns the position in `new` of each column of `old`, or `None` for a dropped column.
@@ -17,7 +17,7 @@ pub fn successors(old: &Table, new: &Table, ddl: Option<&Ddl>) -> Vec<Option<usi
 }
 
 /// Whether a DDL removed a column whose values cannot be recomputed.
-pub(crate) fn drops_values(old: &Table, new: &Table, ddl: &Ddl) -> bool {
+pub fn drops_values(old: &Table, new: &Table, ddl: &Ddl) -> bool {
     let mut columns = old.columns.iter().zip(successors(old, new, Some(ddl)));
     columns.any(|(column, successor)| {
         column.is_writable() && successor.is_none_or(|offset| !new.columns[offset].is_visible())

@@ -4,7 +4,7 @@ use binlog_catalog::codec::PackedTime;
 use binlog_catalog::{Column, ColumnType, Row, Value, tp};
 use binlog_types::Zone;
 
-use crate::planning::fit::{clamp, fits, integer_of, is_in_charset, is_placeholder, placeholder};
+use crate::fit::{clamp, fits, integer_of, is_in_charset, is_placeholder, placeholder};
 
 /// The maximum number of digits in a DECIMAL.
 const MAX_PRECISION: i64 = 65;

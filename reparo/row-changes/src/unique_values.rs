@@ -1,23 +1,26 @@
 //! Tracks the values of rows in unique indexes. The undo can only restore such a value while no
 //! other row holds it.
 
-mod released;
-#[cfg(test)]
-mod tests;
-mod value_change;
-
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Index, Row, Table, Value};
 use binlog_net_changes::equal_values::{Equality, key_index};
 
-use crate::sql::guarded_change::{Guard, GuardedChange};
+use crate::guarded_change::{Guard, GuardedChange};
 
-pub(crate) use self::released::released_unique_value_changes;
-pub(crate) use self::value_change::UniqueValueChange;
+/// A change of a row's value in a unique index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UniqueValueChange {
+    /// The position of the index in the table.
+    pub index: usize,
+    /// A hash of the value before the change. None: the row did not exist, or the value was NULL.
+    pub lost: Option<u64>,
+    /// A hash of the value after the change.
+    pub gained: Option<u64>,
+}
 
 /// Returns the old and the new value for each unique index that `change` affects. Skips the row's
 /// key, which never changes.
@@ -25,12 +28,12 @@ pub(crate) use self::value_change::UniqueValueChange;
 /// Images contain generated values only for stored columns, and not always then. An index on
 /// generated columns therefore yields a second item, which hashes the inputs of the expression.
 /// Several rows may share that hash if the expression evaluates to NULL.
-pub(crate) fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
+pub fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
     changes_by(change, Equality::of_index)
 }
 
 /// Like [`unique_value_changes`], in a cluster that ignores collations.
-pub(crate) fn unique_byte_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
+pub fn unique_byte_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
     changes_by(change, by_bytes)
 }
 
@@ -73,7 +76,8 @@ fn changes_by(change: &GuardedChange, equality_of: EqualityOf) -> Vec<UniqueValu
     changes
 }
 
-pub(super) fn is_generated(table: &Table, index: &Index) -> bool {
+/// Whether `index` includes a generated column.
+pub fn is_generated(table: &Table, index: &Index) -> bool {
     let mut columns = index.columns.iter().filter_map(|part| table.columns.get(part.offset));
     columns.any(Column::is_generated)
 }

@@ -1,6 +1,6 @@
 //! Compares names and values across tables.
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::{Row, Table, TableRef, Value};
 use binlog_net_changes::codec::put_value;
 use binlog_net_changes::equal_values::Equality;

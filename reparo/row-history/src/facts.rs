@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::TableRef;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_net_changes::MemoryLimits;
+use binlog_row_changes::side_table::CopiedTable;
 use binlog_sql_client::definitions::ForeignKeyActions;
 use binlog_types::{CommitTs, JobId, RecordId};
-use binlog_undo_ddl::CopiedTable;
 
 use crate::plan::{Answer, DdlMistake, Plan, Resolution};
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_sql_client::definitions::ForeignKey;
 use binlog_types::{CommitTs, JobId, RecordId};
 use serde::{Deserialize, Serialize};

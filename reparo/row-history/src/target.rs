@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Row, Table, TableRef};
+use binlog_row_changes::guarded_change::{Guard, GuardedChange};
+use binlog_row_changes::split_updates::Link;
 use binlog_types::{CommitTs, local_time};
-use binlog_undo::building_blocks::Link;
-use binlog_undo::{Guard, GuardedChange};
 
 use crate::facts::PlanSet;
 

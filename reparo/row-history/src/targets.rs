@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use binlog_task::Error;
-use binlog_task::output::masks::Masks;
+use binlog_error::Error;
+use binlog_render::masks::Masks;
 
 use crate::constraints::Decisions;
 use crate::facts::Facts;

@@ -4,14 +4,14 @@
 //! argument of its task, because a new field in a settings struct would break the released API.
 
 use binlog_formats::backup::DumpForm;
+use binlog_render::masks::Masks;
+use binlog_selection::changed_columns::ChangedColumns;
+use binlog_selection::text_search::TextSearch;
 use binlog_sql_client::MySqlDestination;
 use tokio_util::sync::CancellationToken;
 
 use crate::backup_to_load::BackupToLoad;
-use crate::hints::inherited_flags::InheritedFlags;
-use crate::output::masks::Masks;
-use crate::selection::changed_columns::ChangedColumns;
-use crate::selection::text_search::TextSearch;
+use crate::inherited_flags::InheritedFlags;
 
 /// The cancellation signal of one task, and the options that several commands share.
 #[derive(Debug, Default)]
@@ -19,7 +19,7 @@ pub struct Context {
     /// The escapes, NULL text and row limit of a full backup, from the `-backup-*` flags.
     /// Restores, drills, rescues and undos of DDLs load backups.
     pub dump_form: DumpForm,
-    /// Whether [`Format::Csv`](crate::output::text::Format::Csv) writes the spreadsheet-safe
+    /// Whether [`Format::Csv`](crate::text_output::Format::Csv) writes the spreadsheet-safe
     /// variant, `csv-excel`.
     pub is_csv_for_spreadsheets: bool,
     /// The columns whose values the task must not show.

@@ -1,10 +1,9 @@
 //! Runs blocking work, such as reading temporary files, on a thread that feeds an async task.
 
+use binlog_error::Error;
 use binlog_types::CommitTs;
 use tokio::sync::mpsc::{self, Receiver};
 use tokio::task::JoinHandle;
-
-use crate::error::Error;
 
 /// The capacity of the channel. It is small, because an item may take megabytes.
 const MAX_WAITING_ITEMS: usize = 2;

@@ -5,7 +5,7 @@ use binlog_cli::Progress;
 use binlog_types::{CommitTs, Range, local_time};
 use tokio::sync::watch;
 
-use crate::reading::counts::Counts;
+use crate::counts::Counts;
 
 /// The number of steps that make up 100% of the bar.
 const BAR_LENGTH: u64 = 10_000;

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::Event;
+use binlog_error::Error;
 use binlog_pump_client::EventBatch;
 use binlog_range::{CountedInterval, RangeReader};
 use binlog_sink::Doubts;
 use binlog_types::Range;
 
 use crate::context::Context;
-use crate::error::Error;
-use crate::reading::counts::Counts;
-use crate::reading::progress_bar::ProgressBar;
+use crate::counts::Counts;
+use crate::progress_bar::ProgressBar;
 
 /// Calls `each` for every event in the range, until `each` returns false. Returns the number of
 /// skipped records. `verb` labels the progress display, for example `reading`.

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use binlog_range::CheckedRange;
 use binlog_sink::Doubts;
+use binlog_sql_client::literal::without_backslashes;
 use binlog_types::{CommitTs, Doubt, DoubtCause, Range, SourceGap, local_time};
 
-use crate::reading::counts::Counts;
-use crate::state_tables::own_tables::without_backslashes;
+use crate::counts::Counts;
 
 /// What a command has read of a range.
 #[derive(Clone, Debug, Default)]

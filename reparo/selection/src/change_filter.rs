@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use binlog_catalog::{RowChange, TableRef, Transaction};
+use binlog_condition::{BoundCondition, Condition};
+use binlog_error::Error;
 use binlog_net_changes::{TableVersions, VersionId};
-use binlog_types::{CommitTs, RecordId, StartTs};
+use binlog_types::{CommitTs, RecordId, StartTs, TransactionId};
 
-use crate::error::Error;
-use crate::selection::changed_columns::{ChangedColumns, changed_offsets};
-use crate::selection::condition::{BoundCondition, Condition};
-use crate::selection::transaction_id::TransactionId;
+use crate::changed_columns::{ChangedColumns, changed_offsets};
 
 /// Decides which changes the user has selected.
 #[derive(Debug, Default)]

@@ -3,11 +3,10 @@
 
 use std::fmt;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{ChangeKind, Column, RowChange, Table};
-
-use crate::error::Error;
+use binlog_error::Error;
 
 /// A set of column names that is never empty. Order and letter case do not matter.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

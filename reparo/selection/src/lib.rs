@@ -1,10 +1,12 @@
-//! Selects changes within a range, by transaction or by a condition on their rows.
+//! Selects the changes that a command works on.
 //!
-//! `transaction_id` parses `-txn`, `changed_columns` parses `-changed`, and `condition` evaluates
-//! `-where`. `change_filter` applies them to each change. `text_search` is `-find`.
+//! This crate is internal: its items may change in any release.
+//!
+//! A [`request`] is what the user asks for, whether with reparo's flags or on a console page.
+//! [`changed_columns`] is `-changed`, and [`text_search`] is `-find`. [`change_filter`] applies
+//! `-txn`, `-where` and `-changed` to each change.
 
 pub mod change_filter;
 pub mod changed_columns;
-pub mod condition;
+pub mod request;
 pub mod text_search;
-pub mod transaction_id;

@@ -1,11 +1,10 @@
 //! `-find`: selects the changes whose old or new values contain a string, ignoring case.
 
 use binlog_catalog::{ChangeKind, Column, RowChange, Value};
+use binlog_error::Error;
 use binlog_range::RangeReader;
+use binlog_render::masks::Masks;
 use regex::bytes::{Regex, RegexBuilder};
-
-use crate::error::Error;
-use crate::output::masks::Masks;
 
 const MAX_CHARS: usize = 1000;
 

@@ -1,8 +1,8 @@
 //! The settings of `reparo backup`.
 
+use binlog_error::Error;
 use binlog_object_store::Location;
 use binlog_restore::BackupSettings;
-use binlog_task::Error;
 
 use super::invocation::{Invocation, positive};
 use super::output::Env;

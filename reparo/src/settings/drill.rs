@@ -1,8 +1,8 @@
 //! The settings of `reparo drill`.
 
+use binlog_error::Error;
 use binlog_restore::DrillSettings;
 use binlog_sql_client::Destination;
-use binlog_task::Error;
 use binlog_types::{Ts, parse_retention};
 
 use super::invocation::{Invocation, positive};

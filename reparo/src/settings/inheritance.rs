@@ -10,8 +10,8 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use binlog_cli::{Flag, Group, Program, absolute_path, shell_word, user_path};
-use binlog_task::hints::common_flags::UNKNOWN_FILE;
-use binlog_task::hints::inherited_flags::{InheritedFlag, InheritedFlags};
+use binlog_hints::common_flags::UNKNOWN_FILE;
+use binlog_runner::inherited_flags::{InheritedFlag, InheritedFlags};
 use toml::{Table, Value};
 
 use super::output::Env;

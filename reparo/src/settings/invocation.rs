@@ -3,13 +3,13 @@
 
 use std::path::PathBuf;
 
+use binlog_error::Error;
 use binlog_net_changes::MemoryLimits;
 use binlog_range::{Bounds, BoundsSettings, FileDecoding, RangeSettings, Source};
-use binlog_task::Error;
-use binlog_task::backup_to_load::BackupToLoad;
-use binlog_task::request::settings::{RequestSource, require_keys};
-use binlog_task::request::{Request, parse_condition, parse_transactions};
-use binlog_task::selection::changed_columns::ChangedColumns;
+use binlog_runner::backup_to_load::BackupToLoad;
+use binlog_selection::changed_columns::ChangedColumns;
+use binlog_selection::request::settings::{RequestSource, require_keys};
+use binlog_selection::request::{Request, parse_condition, parse_transactions};
 use binlog_types::{ByteSize, Ts, absolute_time};
 use jiff::tz::TimeZone;
 

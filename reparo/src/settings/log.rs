@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
-use binlog_task::Error;
-use binlog_task::output::masks::Masks;
+use binlog_error::Error;
+use binlog_render::masks::Masks;
 use binlog_types::set_output_zone;
 use serde::Deserialize;
 
@@ -38,7 +38,7 @@ impl LogSettings {
     /// # Errors
     /// [`Error::Config`] if a mask is not of the form `DB.TABLE.COLUMN`.
     pub(crate) fn masks(&self) -> Result<Masks, Error> {
-        Masks::parse(&self.mask, &self.rename)
+        Masks::parse(&self.mask, &self.rename).map_err(Error::Config)
     }
 
     /// Sets the time zone, the masks and the kind of CSV for the whole process. Call this once,

@@ -4,7 +4,7 @@
 //! to read (`origin`), which range and tables (`selection`), and where to write (`output`). `task`
 //! then calls the command's module, such as `undo`, which adds the command's own flags.
 //!
-//! The flags that select changes become a [`binlog_task::request::Request`], which the console uses
+//! The flags that select changes become a [`binlog_selection::request::Request`], which the console uses
 //! too. `run_options` holds the options that are not part of a task, and `inheritance` determines
 //! the flags of suggested commands.
 

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
+use binlog_error::Error;
 use binlog_object_store::Location;
 use binlog_range::{ClusterAccess, FileDecoding, NamedSources, RunningPumps, Source};
-use binlog_task::Error;
 
 use super::values::{FlagUse, has_path, has_text, invalid, refuse_both};
 use crate::flags::{Flags, REGISTRY};

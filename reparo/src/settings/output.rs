@@ -5,12 +5,12 @@ use std::path::PathBuf;
 
 use binlog_catalog::sql::backtick;
 use binlog_cli::{Login, ServerUrl, ServerUrlError, read_option_file, read_user_file};
+use binlog_error::Error;
+use binlog_hints::common_flags::UNKNOWN_SERVER;
 use binlog_inspect::ChangeFormat;
 use binlog_restore::DestinationSettings;
+use binlog_runner::text_output::Format;
 use binlog_sql_client::{Destination, MySqlDestination, SparePassword};
-use binlog_task::Error;
-use binlog_task::hints::common_flags::UNKNOWN_SERVER;
-use binlog_task::output::text::Format;
 
 use super::values::{FlagUse, has_path, has_text, invalid, refuse_both};
 use crate::flags::{DestDb, Flags, LiveDb};

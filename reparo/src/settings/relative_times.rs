@@ -1,8 +1,8 @@
 //! Anchors the relative times of a resumed command, such as `-start 2h`, to its first run.
 
+use binlog_error::Error;
 use binlog_sql_client::Destination;
-use binlog_task::Error;
-use binlog_task::state_tables::time_base::TimeBase;
+use binlog_state_tables::time_base::TimeBase;
 use binlog_types::{Ts, relative_time};
 use serde_json::Value;
 

@@ -1,10 +1,10 @@
 //! The settings of the read-only commands.
 
+use binlog_error::Error;
 use binlog_inspect::{ActivitySettings, DiffSettings, LookSettings, parse_interval};
 use binlog_restore::ProveSettings;
-use binlog_task::Error;
-use binlog_task::request::Histogram;
-use binlog_task::state_tables::action_log::ActionsSettings;
+use binlog_selection::request::Histogram;
+use binlog_state_tables::action_log::ActionsSettings;
 
 use super::invocation::{Invocation, positive};
 use super::output::{Env, Kind};

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use binlog_cli::{EarlyExit, shell_word};
+use binlog_error::Error;
 use binlog_rescue::{DEFAULT_BATCH_ROWS, GroupAnswers, RescueSettings};
+use binlog_selection::request::settings::require_keys;
 use binlog_sql_client::Destination;
-use binlog_task::Error;
-use binlog_task::request::settings::require_keys;
 use binlog_types::{CommitTs, Ts, relative_time};
 use toml::Value;
 

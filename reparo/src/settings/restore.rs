@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use binlog_error::Error;
 use binlog_restore::{DestinationSettings, RestoreSettings};
-use binlog_task::Error;
 
 use super::invocation::Invocation;
 use super::output::Env;

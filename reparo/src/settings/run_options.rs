@@ -1,16 +1,17 @@
 //! Options that are kept out of the library's settings, because new fields there would break the
 //! stable API.
 
+use binlog_error::Error;
 use binlog_formats::backup::DumpForm;
 use binlog_inspect::ActivityLimits;
+use binlog_runner::Context;
+use binlog_runner::backup_to_load::BackupToLoad;
+use binlog_runner::inherited_flags::InheritedFlags;
+use binlog_selection::changed_columns::ChangedColumns;
+use binlog_selection::request::undo_options::UndoOptions;
+use binlog_selection::text_search::TextSearch;
 use binlog_sql_client::MySqlDestination;
-use binlog_task::backup_to_load::BackupToLoad;
-use binlog_task::hints::inherited_flags::InheritedFlags;
-use binlog_task::request::undo_options::UndoOptions;
-use binlog_task::selection::changed_columns::ChangedColumns;
-use binlog_task::selection::text_search::TextSearch;
-use binlog_task::state_tables::time_base::TimeBase;
-use binlog_task::{Context, Error};
+use binlog_state_tables::time_base::TimeBase;
 
 use super::invocation::parse_size;
 use super::output::Env;

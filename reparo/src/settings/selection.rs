@@ -1,6 +1,6 @@
 //! Which tables the flags select.
 
-use binlog_task::request::tables::TableRequest;
+use binlog_selection::request::tables::TableRequest;
 
 use crate::flags::{Flags, TableName};
 

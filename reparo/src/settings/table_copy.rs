@@ -1,9 +1,9 @@
 //! The settings of `reparo restore -live`.
 
+use binlog_error::Error;
 use binlog_range::RequiredNames;
 use binlog_restore::{DestinationSettings, TableCopySettings};
 use binlog_sql_client::Destination;
-use binlog_task::Error;
 
 use super::invocation::Invocation;
 use super::output::{Env, Kind};

@@ -3,15 +3,15 @@
 use std::ffi::OsString;
 
 use binlog_cli::EarlyExit;
+use binlog_error::Error;
 use binlog_inspect::{ActivitySettings, ChangeFormat, DiffSettings, LookSettings};
 use binlog_restore::{
     BackupSettings, DestinationSettings, DrillSettings, ProveSettings, RestoreSettings,
     TableCopySettings,
 };
+use binlog_runner::text_output::Format;
 use binlog_sql_client::Destination;
-use binlog_task::Error;
-use binlog_task::output::text::Format;
-use binlog_task::state_tables::action_log::ActionsSettings;
+use binlog_state_tables::action_log::ActionsSettings;
 use binlog_types::Ts;
 use binlog_undo::UndoSettings;
 use toml::Value;

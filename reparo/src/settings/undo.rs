@@ -2,9 +2,9 @@
 
 use std::num::NonZeroU32;
 
-use binlog_task::Error;
-use binlog_task::request::undo_options::UndoOptions;
-use binlog_task::request::{UndoRequest, parse_app_zone, parse_seen_tso};
+use binlog_error::Error;
+use binlog_selection::request::undo_options::UndoOptions;
+use binlog_selection::request::{UndoRequest, parse_app_zone, parse_seen_tso};
 use binlog_undo::UndoSettings;
 
 use super::invocation::Invocation;

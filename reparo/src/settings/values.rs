@@ -1,6 +1,6 @@
 //! Helpers that parse and validate the values of flags.
 
-use binlog_task::Error;
+use binlog_error::Error;
 use binlog_types::parse_zone;
 use jiff::tz::TimeZone;
 use serde::de::DeserializeOwned;

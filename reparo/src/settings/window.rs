@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
+use binlog_error::Error;
 use binlog_inspect::Window;
 use binlog_range::RangeSettings;
-use binlog_task::Error;
 use binlog_types::Ts;
 use toml::Value;
 

@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use binlog_cli::{error_text, new_action_entry};
+use binlog_error::Error;
+use binlog_error::undo::UndoError;
 use binlog_sql_client::{Destination, Session};
 use binlog_types::{ActionEntry, ActionResult, ClockHandle, Range, SystemClock, Ts};
 use serde_json::{Value, json};
 
-use crate::error::Error;
-use crate::error::undo::UndoError;
-use crate::state_tables::own_tables::ACTIONS;
-use crate::state_tables::time_base::TimeBase;
+use crate::own_tables::ACTIONS;
+use crate::time_base::TimeBase;
 
 /// The timeout for writing one entry.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);

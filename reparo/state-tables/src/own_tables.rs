@@ -3,11 +3,10 @@
 //! Their schema, `tidb_binlog_reparo`, also holds the tables of individual commands, the checkpoint
 //! of a restore's sink, and the progress of a backup load in [`binlog_snapshot::LOAD_TABLES`].
 
+use binlog_error::Error;
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::{MAX_IDLE_SECONDS, OwnTable, Session};
 use binlog_types::CommitTs;
-
-use crate::error::Error;
 
 /// One row for each undo in this database. `id` must be the first column, because `-of-undo` looks
 /// for it in the binlogs.
@@ -56,9 +55,4 @@ pub fn mark_statement(
          total_changes + 1",
         UNDO.quoted(session)
     )
-}
-
-/// Replaces backslashes with slashes, because only some servers treat backslashes as escapes.
-pub fn without_backslashes(text: &str) -> String {
-    text.replace('\\', "/")
 }

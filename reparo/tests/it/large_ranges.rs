@@ -12,8 +12,8 @@ use binlog_inspect::{Activity, ActivityLimits, ActivitySettings};
 use binlog_object_store::Bucket;
 use binlog_proto::PrewriteBody;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
+use binlog_runner::Context;
 use binlog_storage::{Options, SchemaEntry, Store};
-use binlog_task::Context;
 use binlog_testkit::S3Server;
 use binlog_types::{
     ClusterId, CommitTs, Fragment, NodeId, SchemaVersion, SystemClock, TableId, Ts,

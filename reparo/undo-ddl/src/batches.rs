@@ -7,13 +7,13 @@
 use std::time::Duration;
 
 use binlog_cli::Progress;
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
+use binlog_row_changes::side_table::{ROW, RowState};
 use binlog_sql_client::error_class::{ErrorClass, classify, server_code};
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
 use tokio::time::{Instant, sleep_until};
 
 use super::run::{Run, TableUndo};
-use super::side_table::{ROW, RowState};
 
 const DEFAULT_MAX_ROWS: usize = 2000;
 /// The first batch is small, because rows may be large.

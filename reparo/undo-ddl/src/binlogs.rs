@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
+use binlog_error::Error;
 use binlog_pump_client::EventBatch;
 use binlog_range::{
     Bounds, CheckedRange, Error as RangeError, RangeFeed, RangeReader, RangeSettings,
     RequiredNames, Selection, Source,
 };
-use binlog_task::Error;
 use binlog_types::{CommitTs, SchemaVersion, SourceGap};
 
 /// Returns the settings that read the tables `names` without gaps. Without `through`, the range

@@ -1,10 +1,11 @@
 //! Extracts parts of SHOW CREATE TABLE. The undo reuses the server's own text, so that no attribute
 //! is lost in translation.
 
-use binlog_catalog::internals::{Cursor, SqlName as _};
+use binlog_catalog::cursor::Cursor;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
+use binlog_error::Error;
 use binlog_sql_client::shown_table::{Kind, ShownTable};
-use binlog_task::Error;
 
 use super::server::unreadable;
 

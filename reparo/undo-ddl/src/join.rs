@@ -2,12 +2,13 @@
 //! comparison runs on the server, so keys are equal exactly when the database considers them equal.
 
 use binlog_catalog::{Column, ColumnType, Table, flag, tp};
+use binlog_error::Error;
+use binlog_row_changes::side_table::ROW;
 use binlog_sql_client::names::backtick;
-use binlog_task::Error;
 
 use super::run::TableUndo;
 use super::server::{Server, quoted};
-use super::side_table::{ROW, among};
+use super::side_table::among;
 
 /// A column of the side table, and the corresponding column of the live table.
 #[derive(Clone)]

@@ -5,13 +5,14 @@
 //! report it as an accident.
 
 use binlog_catalog::Ddl;
-use binlog_catalog::internals::DDL_UNDO_PREFIX;
+use binlog_catalog::undo_marks::DDL_UNDO_COPYING;
+use binlog_catalog::undo_marks::DDL_UNDO_PREFIX;
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
 use binlog_sink::BEGIN_SQL;
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::{OwnTable, literal};
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
-use binlog_task::state_tables::own_tables::{UNDO, mark_statement};
+use binlog_state_tables::own_tables::{UNDO, mark_statement};
 use binlog_types::{CommitTs, TableId};
 
 use super::server::{Server, failed, parse, text_rows, unreadable};
@@ -37,9 +38,6 @@ pub(super) const NEW_IDS: OwnTable = OwnTable::new(
      PRIMARY KEY (ddl_ts, table_name, new_id)",
 )
 .with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
-
-/// The state in the marker row of a transaction that fills a side table.
-pub const DDL_UNDO_COPYING: &str = "ddl-copying";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {

@@ -41,13 +41,14 @@ mod tests;
 mod verdict;
 mod zone;
 
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
+use binlog_hints::loss::ttl_warning;
+use binlog_hints::missing_binlogs::without_allow_gaps;
+use binlog_runner::Context;
+use binlog_selection::request::undo_options::UndoOptions;
 use binlog_sql_client::Destination;
-use binlog_task::error::undo_ddl::DdlUndoError;
-use binlog_task::hints::loss::ttl_warning;
-use binlog_task::hints::missing_binlogs::without_allow_gaps;
-use binlog_task::request::undo_options::UndoOptions;
-use binlog_task::state_tables::action_log::ActionLog;
-use binlog_task::{Context, Error};
+use binlog_state_tables::action_log::ActionLog;
 use binlog_undo::UndoSettings;
 
 use self::journal::Stage;
@@ -55,9 +56,8 @@ use self::old_rows::OldRows;
 use self::run::Run;
 use self::server::Server;
 
-pub use copied_tables::{CopiedTable, SideRow};
+pub use copied_tables::{discard_side_rows, hold_side_rows, read_copied_tables};
 pub use described::parts;
-pub use journal::DDL_UNDO_COPYING;
 pub use old_rows::OldRowVisitor;
 pub use report::{DdlUndoReport, OldRowCount};
 pub use rescue_step::{Goal, RescueStep};

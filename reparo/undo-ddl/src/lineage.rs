@@ -8,8 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_anomaly::damage::{Damage, lost_partitions};
 use binlog_anomaly::narrowed_columns;
-use binlog_catalog::internals::{QualifiedName, SqlName as _, new_column_ids, undone_job};
+use binlog_catalog::column_pairs::new_column_ids;
 use binlog_catalog::meta::job_type;
+use binlog_catalog::names::{QualifiedName, SqlName as _};
+use binlog_catalog::undo_marks::undone_job;
 use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, Table, TableRef};
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, TableId};
 

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use binlog_catalog::Ddl;
-use binlog_task::state_tables::action_log::ActionOutcome;
+use binlog_state_tables::action_log::ActionOutcome;
 use binlog_types::{Range, local_time};
 
 /// The result of [`undo_ddl`](crate::undo_ddl). It contains no row values.
@@ -23,7 +23,7 @@ pub struct DdlUndoReport {
     /// The problems, and the locations of the remaining rows.
     pub differences: Vec<String>,
     /// After [`Goal::Copy`](crate::Goal::Copy): the first free id of each table.
-    pub next_ids: Vec<(binlog_catalog::internals::QualifiedName, u64)>,
+    pub next_ids: Vec<(binlog_catalog::names::QualifiedName, u64)>,
     /// After a dry run: the old rows of each table that has lost values.
     pub old_rows: Vec<OldRowCount>,
     lines: Vec<String>,
@@ -35,7 +35,7 @@ pub struct DdlUndoReport {
 #[derive(Clone, Debug)]
 pub struct OldRowCount {
     /// The present name of the table.
-    pub table: binlog_catalog::internals::QualifiedName,
+    pub table: binlog_catalog::names::QualifiedName,
     /// `None`: only the undo itself can count them.
     pub rows: Option<u64>,
     /// The rows still exist, and have only lost some columns.

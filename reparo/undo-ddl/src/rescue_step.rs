@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 
 /// One DDL undo call within a rescue. Unlike a plain undo, it also fills a table or column that has
 /// reused the name of a dropped one, and may re-add a required column as nullable.

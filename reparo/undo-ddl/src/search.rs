@@ -2,11 +2,10 @@
 
 use binlog_anomaly::damage::damaged_tables;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter};
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
 use binlog_range::{Bounds, CheckedRange, RangeSettings, RequiredNames};
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::{ClusterId, CommitTs, Ts};
+use binlog_types::{ClusterId, CommitTs, TransactionId, Ts};
 
 use super::binlogs::Binlogs;
 

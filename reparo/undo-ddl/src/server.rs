@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use binlog_catalog::{Table, TableRef};
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
 use binlog_range::ClusterAccess;
+use binlog_runner::source_cluster::is_source;
 use binlog_snapshot::{KeptVersions, SnapshotReader};
 use binlog_sql_client::definitions::{self, ForeignKey, Query};
 use binlog_sql_client::names::mysql_table;
 use binlog_sql_client::{
     Destination, MAX_IDLE_SECONDS, MySqlDestination, Session, StatementOutcome,
 };
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
-use binlog_task::source_cluster::is_source;
-use binlog_task::state_tables::own_tables::LOCK_TIMEOUT_SECONDS;
+use binlog_state_tables::own_tables::LOCK_TIMEOUT_SECONDS;
 use binlog_types::{ClusterId, CommitTs, server_message_without_values};
 
 /// Distinct from the restore lock, because the undo may itself run a restore.

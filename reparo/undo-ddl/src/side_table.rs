@@ -6,85 +6,22 @@
 
 use std::fmt;
 
-use binlog_catalog::internals::SCRATCH_PREFIX;
+use binlog_catalog::undo_marks::SCRATCH_PREFIX;
 use binlog_catalog::{Table, TableRef};
+use binlog_error::Error;
+use binlog_hints::flashback::full_name;
+use binlog_row_changes::side_table::{ROW, RowState, STATE, WRITTEN};
 use binlog_sql_client::names::{backtick, mysql_table};
-use binlog_task::Error;
-use binlog_task::hints::flashback::full_name;
 use binlog_types::CommitTs;
 
 use super::server::{Server, failed, parse, text_rows, unreadable};
 
-/// The column that numbers the rows. It is the primary key.
-pub(super) const ROW: &str = "_reparo_row";
-/// The column with the [`RowState`].
-pub(super) const STATE: &str = "_reparo_state";
-/// The column that lists the old IDs of the dropped columns that have newer values in this row. A
-/// negative ID marks a column that has been restored while the row is waiting for another column.
-pub(super) const WRITTEN: &str = "_reparo_written";
 /// The condition for the rows that may still be restored.
 pub(super) const MAY_RETURN: &str = "_reparo_state NOT IN ('deleted', 'reused', 'ambiguous')";
 /// The condition for the values whose rows have since been deleted.
 pub(super) const IS_DELETED: &str = "_reparo_state IN ('deleted', 'reused')";
 
 const MAX_NAME_CHARS: usize = 64;
-
-/// Why a row is in the side table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RowState {
-    Waiting,
-    Conflict,
-    Refused,
-    Deleted,
-    /// Deleted, and another row has had its key since.
-    Reused,
-    Ambiguous,
-    /// A rescue determined that the row must not be restored as it is.
-    Held,
-}
-
-impl RowState {
-    const ALL: [Self; 7] = [
-        Self::Waiting,
-        Self::Conflict,
-        Self::Refused,
-        Self::Deleted,
-        Self::Reused,
-        Self::Ambiguous,
-        Self::Held,
-    ];
-
-    pub(super) fn text(self) -> &'static str {
-        match self {
-            Self::Waiting => "waiting",
-            Self::Conflict => "conflict",
-            Self::Refused => "refused",
-            Self::Deleted => "deleted",
-            Self::Reused => "reused",
-            Self::Ambiguous => "ambiguous",
-            Self::Held => "held",
-        }
-    }
-
-    /// Returns SQL that is valid both as a condition and as an assignment.
-    pub(super) fn sql(self) -> String {
-        format!("{STATE} = '{}'", self.text())
-    }
-
-    pub(super) fn reason(self) -> &'static str {
-        match self {
-            Self::Waiting => "the live table lacks their rows, or these keep changing",
-            Self::Conflict => "a newer row or value is in their place",
-            Self::Held => "later changes of these rows, or of their parents, are in their way",
-            Self::Refused => "the live table cannot store them unchanged",
-            Self::Deleted | Self::Reused => "their rows were deleted since",
-            Self::Ambiguous => {
-                "the binlogs do not tell which live rows they belong to, or what a \
-                 transaction during the DDL did to them"
-            }
-        }
-    }
-}
 
 /// Returns the condition for the rows with these numbers, which must be in ascending order.
 pub(super) fn among(rows: &[u64]) -> String {

@@ -2,11 +2,12 @@
 
 use binlog_anomaly::damage::Damage;
 use binlog_catalog::Column;
-use binlog_catalog::internals::{DDL_UNDO_FINISHED, QualifiedName};
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::DDL_UNDO_FINISHED;
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::Grants;
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
 
 use super::journal::{self, Stage};
 use super::old_rows::OldRows;

@@ -1,15 +1,15 @@
 //! Counts what is still in a side table, and accounts for each row that was copied into it.
 
 use binlog_anomaly::damage::Damage;
+use binlog_error::Error;
+use binlog_row_changes::side_table::RowState;
 use binlog_sql_client::shown_table::{Kind, ShownTable};
-use binlog_task::Error;
 
 use super::columns::{definition_of, is_only_wider};
 use super::described;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
 use super::server::quoted;
-use super::side_table::RowState;
 
 /// Adds the result for `table` to the report. Drops the side table if it is empty.
 pub(super) async fn conclude(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {

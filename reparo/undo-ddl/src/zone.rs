@@ -1,9 +1,9 @@
 //! Writes in the application's time zone where a generated column or an index depends on it.
 
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
+use binlog_selection::request::undo_options::AppZone;
 use binlog_sink::zoned_columns;
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
-use binlog_task::request::undo_options::AppZone;
 use binlog_undo::WriteZone;
 
 use super::run::{Run, TableUndo};

@@ -18,7 +18,6 @@
 //! `sql`. `cascades` finds the rows that foreign key actions changed together with the selected
 //! ones.
 
-pub mod building_blocks;
 mod cascades;
 mod database;
 #[cfg(test)]
@@ -35,11 +34,12 @@ mod sql;
 #[path = "../../../fuzz/text_row.rs"]
 mod text_row;
 
-use binlog_catalog::internals::DDL_UNDO_PREFIX;
-use binlog_task::output::text;
-use binlog_task::request::undo_options::UndoOptions;
-use binlog_task::state_tables::action_log::ActionLog;
-use binlog_task::{Context, Error};
+use binlog_catalog::undo_marks::DDL_UNDO_PREFIX;
+use binlog_error::Error;
+use binlog_runner::{Context, text_output};
+use binlog_selection::request::undo_options::UndoOptions;
+use binlog_state_tables::action_log::ActionLog;
+
 use database::progress::nothing_changed;
 use database::{EarlierRun, UndoInDatabase};
 use reading::{SelectedChanges, read_changes};
@@ -55,7 +55,6 @@ pub use planning::tables::FollowedTables;
 pub use report::{Conflict, UndoReport};
 pub use script::write as write_undo_script;
 pub use settings::{UndoSettings, undo_settings};
-pub use sql::guarded_change::{Guard, GuardedChange};
 pub use sql::write_zone::WriteZone;
 
 /// Reads the selected changes and all later ones, and plans the undo. Uses no database.
@@ -78,7 +77,7 @@ pub async fn plan_undo(
 ///
 /// # Errors
 /// [`Error`] if the binlogs cannot be read. When an undo in a database fails, the error is always
-/// an [`UndoError`](binlog_task::error::undo::UndoError) that says what has changed. When writing a
+/// an [`UndoError`](binlog_error::undo::UndoError) that says what has changed. When writing a
 /// SQL script, conflicts are not errors: they only appear in the report.
 pub async fn undo(
     settings: &UndoSettings,
@@ -96,7 +95,7 @@ pub async fn undo(
             tracing::warn!("{warning}");
         }
         if !settings.dry_run {
-            let (mut out, name) = text::open(&settings.script_path)?;
+            let (mut out, name) = text_output::open(&settings.script_path)?;
             write_undo_script(&mut plan, &mut out, &name)?;
         }
         return Ok(plan.report().clone());

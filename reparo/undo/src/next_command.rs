@@ -1,12 +1,12 @@
 //! Builds the commands that rerun the current undo with more tables, or revert it.
 
+use binlog_hints::common_flags::CommonFlags;
+use binlog_hints::flashback::full_name;
+use binlog_hints::shell::{Subcommand, Target, shell_command};
+use binlog_hints::suggestions::of_selection;
+use binlog_selection::request::undo_options::UndoOptions;
+use binlog_selection::request::{Request, UndoRequest};
 use binlog_sql_client::Destination;
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::hints::flashback::full_name;
-use binlog_task::hints::shell::{Subcommand, Target, shell_command};
-use binlog_task::hints::suggestions::of_selection;
-use binlog_task::request::undo_options::UndoOptions;
-use binlog_task::request::{Request, UndoRequest};
 use binlog_types::CommitTs;
 
 use super::settings::UndoSettings;

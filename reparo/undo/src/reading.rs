@@ -1,15 +1,16 @@
 //! Reads the binlogs that an undo needs, and feeds them to the planner.
 
 use binlog_catalog::{Event, TableFilter};
+use binlog_error::Error;
+use binlog_error::undo::UndoError;
+use binlog_hints::common_flags::CommonFlags;
 use binlog_index::Lookup;
 use binlog_range::{CheckedRange, RangeSettings, ReadBytes, RowKey, Selection};
-use binlog_task::error::undo::UndoError;
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::reading::read_events::read_batches;
-use binlog_task::request::undo_options::UndoOptions;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_task::{Context, Error};
-use binlog_types::{ClusterId, CommitTs, Doubt, Range, SourceGap, StartTs};
+use binlog_row_changes::split_updates::Pairing;
+use binlog_runner::Context;
+use binlog_runner::read_events::read_batches;
+use binlog_selection::request::undo_options::UndoOptions;
+use binlog_types::{ClusterId, CommitTs, Doubt, Range, SourceGap, StartTs, TransactionId};
 
 use super::database::EarlierRun;
 use super::planning::builder::UndoBuilder;
@@ -17,7 +18,6 @@ use super::planning::dependents::DependentSearch;
 use super::planning::plan::UndoPlan;
 use super::planning::rules::PlanVersion;
 use super::planning::selector::{Selector, UndoScope};
-use super::planning::split_updates::Pairing;
 use super::report::UndoReport;
 use super::settings::UndoSettings;
 use crate::cascades::{CascadeCheck, Cascades};

@@ -5,17 +5,16 @@ mod text;
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::{Ddl, SchemaChange, TableRef};
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::hints::loss::{LOST_COLUMNS, Loss};
-use binlog_task::hints::suggestions;
-use binlog_task::output::masks::Masks;
-use binlog_task::output::row_text::key_text;
-use binlog_task::reading::counts::RowCounts;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::{CommitTs, Doubt, Range, RecordId, SourceGap, local_time};
+use binlog_hints::common_flags::CommonFlags;
+use binlog_hints::loss::{LOST_COLUMNS, Loss};
+use binlog_hints::suggestions;
+use binlog_render::masks::Masks;
+use binlog_render::row_text::key_text;
+use binlog_row_changes::guarded_change::{GuardedChange, Phase};
+use binlog_runner::counts::RowCounts;
+use binlog_types::{CommitTs, Doubt, Range, RecordId, SourceGap, TransactionId, local_time};
 
 use crate::cascades::LeftCascades;
-use crate::sql::guarded_change::{GuardedChange, Phase};
 
 pub(super) const MAX_LINES: usize = 100;
 

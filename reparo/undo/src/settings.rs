@@ -2,13 +2,12 @@
 
 use std::path::PathBuf;
 
+use binlog_condition::Condition;
 use binlog_net_changes::MemoryLimits;
 use binlog_range::RangeSettings;
+use binlog_selection::request::Request;
 use binlog_sql_client::Destination;
-use binlog_task::request::Request;
-use binlog_task::selection::condition::Condition;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, TransactionId};
 
 /// What to undo, and how.
 #[derive(Clone, Debug)]

@@ -10,23 +10,22 @@ use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, Interpreted, Interpreter, Row, RowChange, Start,
     TableBuilder, TableFilter, TableRef, Transaction, Value,
 };
+use binlog_condition::Condition;
+use binlog_error::undo::UndoError;
 use binlog_net_changes::MemoryLimits;
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_proto::prewrite_body;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
+use binlog_render::masks::Masks;
+use binlog_runner::counts::RowCounts;
 use binlog_sink::{Sink, SinkOptions};
 use binlog_sql_client::{Destination, MySqlDestination, Session};
 use binlog_storage::{Options, Store, Write};
-use binlog_task::error::undo::UndoError;
-use binlog_task::output::masks::Masks;
-use binlog_task::reading::counts::RowCounts;
-use binlog_task::selection::condition::Condition;
-use binlog_task::selection::transaction_id::TransactionId;
 use binlog_testkit::{
     Comparison, DatabaseContents, SqlServer, TableContents, assert_same, fixtures, wait_until,
 };
 use binlog_types::{
-    ClusterId, CommitTs, NodeId, Range, SchemaVersion, StartTs, SystemClock, TableId,
+    ClusterId, CommitTs, NodeId, Range, SchemaVersion, StartTs, SystemClock, TableId, TransactionId,
 };
 use prost::Message;
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use binlog_catalog::SchemaHistory;
-use binlog_catalog::internals::ImportScope;
+use binlog_catalog::history::imports::ImportScope;
 use binlog_cluster::{Import, ImportTask, ImportWatch};
 use binlog_proto::store::SchemaObject;
 use binlog_types::{CommitTs, Range, SchemaVersion, Ts};

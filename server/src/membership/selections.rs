@@ -6,7 +6,7 @@
 //!
 //! **Invariant:** if two running pumps have different selections, at least one has that feature.
 
-use binlog_catalog::internals::Coverage;
+use binlog_catalog::captured::Coverage;
 use binlog_catalog::{CapturedTables, TableList};
 use binlog_cluster::{NodeKind, NodeState, NodeStatus, Registry, RunningNode};
 use binlog_storage::Store;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use binlog_catalog::internals::{Reload, ReloadCause};
+use binlog_catalog::history::reload::{Reload, ReloadCause};
 use binlog_catalog::meta::JobStep;
 use binlog_catalog::packed::{pack, unpack};
 use binlog_cluster::{PdClient, SchemaSnapshot};

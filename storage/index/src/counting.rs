@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::SYSTEM_SCHEMAS;
-use binlog_catalog::internals::is_undo_mark;
+use binlog_catalog::undo_marks::is_undo_mark;
 use binlog_proto::store as wire;
 use binlog_types::Range;
 

@@ -131,7 +131,7 @@ impl LargeChanges {
 
 #[cfg(test)]
 mod tests {
-    use binlog_catalog::internals::REPARO_SCHEMA;
+    use binlog_catalog::undo_marks::REPARO_SCHEMA;
 
     use super::*;
 

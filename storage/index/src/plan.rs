@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
-use binlog_catalog::internals::is_undo_mark;
+use binlog_catalog::undo_marks::is_undo_mark;
 use binlog_proto::store as wire;
 use binlog_storage::Store;
 use binlog_types::{CommitTs, Range};

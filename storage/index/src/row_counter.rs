@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 
 use binlog_anomaly::incidents::{Effect, Verb};
 use binlog_catalog::Transaction;
-use binlog_catalog::internals::{QualifiedName, is_undo_mark};
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::packed::limit_cache;
+use binlog_catalog::undo_marks::is_undo_mark;
 use binlog_proto::binlog::PrewriteValue;
 use binlog_storage::Store;
 use binlog_types::{SchemaVersion, TableId};

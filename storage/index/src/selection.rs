@@ -1,6 +1,6 @@
 //! The tables and rows that a scan selects.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{FilterLists, TableFilter};
 use binlog_proto::store as wire;
 use binlog_types::{Range, TableId};

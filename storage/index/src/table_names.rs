@@ -1,6 +1,6 @@
 //! Finds the names of a table in the schema history of a store.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_storage::{Error, Store};
 use prost::Message as _;

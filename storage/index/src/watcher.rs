@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use binlog_anomaly::incidents::{Incident, RecentIncidents, Verb};
 use binlog_anomaly::{Accident, AccidentKind, Detector};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::PrewriteValue;
 use binlog_storage::Store;

@@ -3,8 +3,9 @@
 use binlog_anomaly::damage::{DamagedTable, damaged_tables};
 use binlog_anomaly::deletes_data;
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA, SCRATCH_PREFIX, undone_job};
 use binlog_catalog::meta::job_type;
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::{REPARO_SCHEMA, SCRATCH_PREFIX, undone_job};
 use binlog_index::Decoder;
 use binlog_proto::PrewriteBody;
 use binlog_storage::Store;

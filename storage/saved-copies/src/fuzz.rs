@@ -3,7 +3,7 @@
 #[path = "../../../fuzz/drive.rs"]
 mod drive;
 
-use binlog_catalog::internals::StoredRows;
+use binlog_catalog::row::StoredRows;
 use binlog_catalog::{ColumnType, TableBuilder};
 use binlog_proto::saved::Rows;
 use binlog_types::{SchemaVersion, TableId};

@@ -2,7 +2,8 @@
 //! after a restart.
 
 use binlog_anomaly::damage::{DamagedTable, json_of};
-use binlog_catalog::internals::{StoredRows, counter_key};
+use binlog_catalog::meta::counter_key;
+use binlog_catalog::row::StoredRows;
 use binlog_cluster::KeyValue;
 use binlog_proto::saved::{Cursor, Page, SavedCopy, StoredRow};
 use binlog_types::Ts;

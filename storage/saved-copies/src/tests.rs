@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use binlog_anomaly::damage::{Damage, DamagedTable};
-use binlog_catalog::internals::StoredRows;
 use binlog_catalog::meta::job_type;
+use binlog_catalog::row::StoredRows;
 use binlog_catalog::{ColumnType, TableBuilder, TableRef, Value};
 use binlog_proto::saved::StoredRow;
 use binlog_types::{CommitTs, SchemaVersion, TableId, Ts};

@@ -169,7 +169,7 @@ mod tests {
     use std::sync::Arc;
 
     use binlog_catalog::{ChangeKind, Chunk, ColumnType, TableBuilder, TableRef};
-    use binlog_task::selection::condition::Condition;
+    use binlog_condition::Condition;
     use binlog_types::{SchemaVersion, TableId};
 
     use super::*;

@@ -3,13 +3,14 @@
 use std::path::Path;
 
 use binlog_catalog::Event;
+use binlog_error::Error;
+use binlog_hints::shell::{Subcommand, shell_command};
 use binlog_inspect::{Activity, ActivityLimits, Authorship, OwnUndos, SeenEvent};
 use binlog_range::{RangeFeed, RangeSettings, Source};
-use binlog_task::hints::shell::{Subcommand, shell_command};
-use binlog_task::reading::summary::Summary;
-use binlog_task::request::settings::require_keys;
-use binlog_task::request::{Histogram, Request};
-use binlog_task::{Context, Error};
+use binlog_runner::Context;
+use binlog_runner::summary::Summary;
+use binlog_selection::request::settings::require_keys;
+use binlog_selection::request::{Histogram, Request};
 use binlog_types::{Range, RecordId};
 use binlog_undo::UndoPlan;
 

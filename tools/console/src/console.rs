@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use binlog_cli::without_password;
+use binlog_hints::common_flags::source_arguments;
+use binlog_render::masks::Masks;
 use binlog_status_page::page::{Link, Page};
-use binlog_task::hints::common_flags::source_arguments;
-use binlog_task::output::masks::Masks;
 use binlog_types::{ClockHandle, Ts};
 use maud::html;
 use tokio::sync::Semaphore;

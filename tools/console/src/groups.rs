@@ -1,9 +1,9 @@
 //! The updates of the selected tables, grouped by the columns that they change.
 
 use binlog_anomaly::Undone;
+use binlog_hints::common_flags::table_argument;
 use binlog_inspect::{Activity, UpdateGroup};
 use binlog_status_page::page::{Tone, badge};
-use binlog_task::hints::common_flags::table_argument;
 use maud::{Markup, html};
 
 use crate::scope::{MAX_LINKED_TRANSACTIONS, Scope};

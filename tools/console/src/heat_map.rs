@@ -1,7 +1,7 @@
 //! The heat map, with one row per table and one column per interval.
 
 use binlog_inspect::Activity;
-use binlog_task::reading::counts::RowCounts;
+use binlog_runner::counts::RowCounts;
 use maud::{Markup, html};
 
 use crate::axis::Axis;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use binlog_cli::error_text;
+use binlog_runner::counts::RowCounts;
+use binlog_runner::summary::Summary;
 use binlog_status_page::page::Tone;
-use binlog_task::reading::counts::RowCounts;
-use binlog_task::reading::summary::Summary;
 use binlog_types::{GapReason, SourceGap, Ts};
 use maud::{Markup, Render, html};
 

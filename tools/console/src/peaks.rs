@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::SCRATCH_PREFIX;
+use binlog_catalog::undo_marks::SCRATCH_PREFIX;
 use binlog_inspect::Activity;
-use binlog_task::reading::counts::RowCounts;
+use binlog_runner::counts::RowCounts;
 
 /// A peak has at least this many rows.
 pub(crate) const MIN_ROWS: u64 = 20;

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use binlog_cli::tls::Handshake;
 use binlog_cli::{LogTo, catch_signals, error_text, init_terminal_logging};
-use binlog_task::output::masks::Masks;
+use binlog_render::masks::Masks;
 use binlog_types::{ClockHandle, SystemClock, Ts};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -70,7 +70,8 @@ async fn serve(settings: Settings, clock: ClockHandle) -> anyhow::Result<()> {
         std::io::stdout(),
         "Open the console. This address works once:\n  http://{shown}/?token={token}"
     )?;
-    let masks = Masks::parse(&settings.log.mask, &settings.log.rename)?;
+    let masks =
+        Masks::parse(&settings.log.mask, &settings.log.rename).map_err(anyhow::Error::msg)?;
     let router = router(Console::new(settings, masks, clock), access);
     let server =
         binlog_cli::serve_http(listener, Handshake::default(), router, CancellationToken::new());

@@ -8,8 +8,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
+use binlog_runner::progress_bar::with_progress;
 use binlog_status_page::page::Page;
-use binlog_task::reading::progress_bar::with_progress;
 use maud::{Markup, PreEscaped, html};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
@@ -133,7 +133,7 @@ mod tests {
         let settings = Settings::load(vec!["-from-store=a".into()], |_| None, Ts::MAX).unwrap();
         let console = Arc::new(Console::new(
             settings,
-            binlog_task::output::masks::Masks::default(),
+            binlog_render::masks::Masks::default(),
             SystemClock::handle(),
         ));
         let endless =

@@ -13,11 +13,11 @@ use binlog_inspect::incidents::details;
 use binlog_rescue::{
     Cluster, DEFAULT_BATCH_ROWS, GroupAnswers, Listing, Request, RescueSettings, preview,
 };
+use binlog_runner::Context;
+use binlog_selection::request::undo_options::UndoOptions;
+use binlog_selection::text_search::TextSearch;
 use binlog_sql_client::Destination;
 use binlog_status_page::page::Tone;
-use binlog_task::Context;
-use binlog_task::request::undo_options::UndoOptions;
-use binlog_task::selection::text_search::TextSearch;
 use binlog_types::CommitTs;
 use maud::{Markup, html};
 use serde::Deserialize;

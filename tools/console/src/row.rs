@@ -6,9 +6,9 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_catalog::Event;
+use binlog_hints::shell::Subcommand;
 use binlog_inspect::{SeenEvent, deletes_rows};
 use binlog_status_page::page::{Tone, badge};
-use binlog_task::hints::shell::Subcommand;
 use maud::{Markup, html};
 
 use crate::changes::{self, Change};

@@ -2,14 +2,14 @@
 
 use anyhow::{anyhow, ensure};
 use binlog_range::BoundsSettings;
-use binlog_task::request::tables::TableRequest;
-use binlog_task::request::{
+use binlog_selection::changed_columns::ChangedColumns;
+use binlog_selection::request::tables::TableRequest;
+use binlog_selection::request::{
     Request, parse_app_zone, parse_condition, parse_seen_tso, parse_transactions,
 };
-use binlog_task::selection::changed_columns::ChangedColumns;
-use binlog_task::selection::transaction_id::TransactionId;
 use binlog_types::{
-    CommitTs, Range, RecordId, StartTs, Ts, absolute_time, local_time, output_zone, parse_ts,
+    CommitTs, Range, RecordId, StartTs, TransactionId, Ts, absolute_time, local_time, output_zone,
+    parse_ts,
 };
 use serde::Deserialize;
 use url::form_urlencoded::Serializer;
@@ -281,8 +281,8 @@ fn table_pattern(name: &str) -> String {
 mod tests {
     use std::ffi::OsString;
 
+    use binlog_hints::shell::{Subcommand, Target, shell_command};
     use binlog_reparo::{Command, Task};
-    use binlog_task::hints::shell::{Subcommand, Target, shell_command};
 
     use super::*;
     use crate::settings::Settings;

@@ -5,14 +5,14 @@ use std::ffi::OsString;
 use std::sync::LazyLock;
 
 use binlog_cli::{EarlyExit, Flag, Group, HostPort, Program, ServerUrl, absolute_path};
+use binlog_hints::common_flags::CommonFlags;
 use binlog_net_changes::MemoryLimits;
 use binlog_range::{FileDecoding, RangeSettings, Source};
 use binlog_reparo::{Command, Flags, LogSettings, WindowSettings, inherited_flags};
+use binlog_runner::Context;
+use binlog_runner::inherited_flags::InheritedFlags;
+use binlog_selection::request::settings::RequestSource;
 use binlog_sql_client::MySqlDestination;
-use binlog_task::Context;
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::hints::inherited_flags::InheritedFlags;
-use binlog_task::request::settings::RequestSource;
 use binlog_types::{ByteSize, Ts, parse_zone};
 use jiff::tz::TimeZone;
 use serde::Deserialize;

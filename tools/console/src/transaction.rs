@@ -7,10 +7,10 @@ use anyhow::ensure;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_catalog::Event;
+use binlog_hints::shell::Subcommand;
 use binlog_inspect::SeenEvent;
+use binlog_runner::counts::RowCounts;
 use binlog_status_page::page::Tone;
-use binlog_task::hints::shell::Subcommand;
-use binlog_task::reading::counts::RowCounts;
 use binlog_types::RecordId;
 use maud::{Markup, html};
 

@@ -8,11 +8,11 @@ use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_anomaly::Detector;
 use binlog_catalog::Event;
+use binlog_hints::shell::Subcommand;
 use binlog_inspect::SeenEvent;
+use binlog_runner::counts::RowCounts;
+use binlog_selection::request::Histogram;
 use binlog_status_page::page::{Tone, badge};
-use binlog_task::hints::shell::Subcommand;
-use binlog_task::reading::counts::RowCounts;
-use binlog_task::request::Histogram;
 use binlog_types::{CommitTs, Range, RecordId};
 use maud::{Markup, html};
 

@@ -11,12 +11,11 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use binlog_cli::{absolute_path, error_text, shell_word, tls_files};
+use binlog_hints::shell::{Subcommand, Target};
+use binlog_selection::request::undo_options::AppZone;
 use binlog_sql_client::MySqlDestination;
 use binlog_status_page::page::Tone;
-use binlog_task::hints::shell::{Subcommand, Target};
-use binlog_task::request::undo_options::AppZone;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::RecordId;
+use binlog_types::{RecordId, TransactionId};
 use binlog_undo::{Conflict, UndoPlan, UndoReport, write_undo_script};
 use maud::{Markup, html};
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use axum::extract::{Query, State};
 use axum::response::Response;
+use binlog_hints::shell::Subcommand;
 use binlog_inspect::Activity;
-use binlog_task::hints::shell::Subcommand;
-use binlog_task::request::Histogram;
+use binlog_selection::request::Histogram;
 use binlog_types::{CommitTs, Range, Ts};
 use maud::{Markup, html};
 

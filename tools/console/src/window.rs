@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::response::Response;
+use binlog_hints::shell::Subcommand;
 use binlog_inspect::{BackupWindow, Window};
 use binlog_status_page::page::Tone;
-use binlog_task::hints::shell::Subcommand;
 use binlog_types::{CommitTs, Range, SourceGap};
 use maud::{Markup, html};
 

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_cluster::{NodeKind, NodeStatus, Registry};
 use binlog_status_page::TableReport;
 use binlog_types::{CommitTs, local_time};

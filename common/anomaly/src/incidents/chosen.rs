@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::Transaction;
-use binlog_catalog::internals::UndoMark;
+use binlog_catalog::undo_marks::UndoMark;
 use binlog_types::RecordId;
 
 use super::incident::Run;

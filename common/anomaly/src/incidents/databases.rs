@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 
 use super::incident::{HarmfulDdl, Incident};
 use crate::damage::json_of;

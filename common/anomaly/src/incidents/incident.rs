@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Ddl, RowChange, TableFilter, TableRef};
 use binlog_types::{CommitTs, Range, RecordId, TableId};
 

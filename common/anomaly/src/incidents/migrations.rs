@@ -2,9 +2,11 @@
 
 use std::collections::{HashMap, HashSet};
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _, TtlRule, has_ttl, undone_job};
+use binlog_catalog::history::ttl::{TtlRule, has_ttl};
 use binlog_catalog::meta::job_type;
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::sql::tokens;
+use binlog_catalog::undo_marks::undone_job;
 use binlog_catalog::{Ddl, Index, SchemaChange, Table, TableFilter, TableRef};
 use binlog_types::{CommitTs, TableId};
 

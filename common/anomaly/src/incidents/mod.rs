@@ -23,7 +23,8 @@ mod tests;
 
 use std::collections::{BTreeMap, HashMap};
 
-use binlog_catalog::internals::{DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, QualifiedName, UndoMark};
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::{DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, UndoMark};
 use binlog_catalog::{Event, Transaction};
 use binlog_types::{CommitTs, Range, RecordId};
 

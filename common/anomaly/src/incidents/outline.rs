@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{ChangeKind, Row, RowChange, TableRef};
 use binlog_types::{RecordId, TableId};
 

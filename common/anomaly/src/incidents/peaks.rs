@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_types::{CommitTs, Range, Ts};
 
 use super::incident::Incident;

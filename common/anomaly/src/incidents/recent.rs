@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use binlog_catalog::internals::{QualifiedName, UndoMark};
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::UndoMark;
 use binlog_catalog::{Ddl, Transaction};
 use binlog_types::{CommitTs, Range, RecordId};
 

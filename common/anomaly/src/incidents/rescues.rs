@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use binlog_catalog::Transaction;
-use binlog_catalog::internals::UndoMark;
+use binlog_catalog::undo_marks::UndoMark;
 
 /// The ID in a rescue's marker row is this prefix, followed by the ID of its incident.
 pub const RESCUE_PREFIX: &str = "rescue-";

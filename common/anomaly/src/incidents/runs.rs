@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Ddl, RowChange, SchemaChange};
 use binlog_types::{CommitTs, RecordId};
 

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Ddl, SchemaChange, TableRef};
 use binlog_types::{CommitTs, Range, RecordId};
 

@@ -22,6 +22,8 @@ pub use datum::Datum;
 pub use decimal::{decode_decimal, encode_decimal};
 pub use float::{float_text, json_number_text};
 pub use json::JsonBinary;
+#[doc(hidden)]
+pub use json_printed::PrintedJson;
 pub use json_scalars::{JsonScalar, ScalarType};
 pub use reader::{Reader, put_uvarint, put_varint};
 pub use time::{Duration, PackedTime, TimeKind};

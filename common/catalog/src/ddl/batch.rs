@@ -10,8 +10,8 @@ use super::statement::Statement;
 use super::subject::Subject;
 use super::views::creation_order;
 use crate::meta::job_type;
+use crate::names::SqlName as _;
 use crate::sql::tokens;
-use crate::sql_name::SqlName as _;
 use crate::{Ddl, SchemaChange, TableKind, TableRef};
 
 /// Splits SQL text into statements at its semicolons.

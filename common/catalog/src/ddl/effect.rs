@@ -4,8 +4,8 @@ use super::kind::{DdlKind, Object, Verb};
 use super::subject::{take_database, take_indexed_table, take_one_table, take_table_list};
 use crate::cursor::{Cursor, Name, split_at_commas};
 use crate::ddl::statement::Statement;
+use crate::names::SqlName as _;
 use crate::sql::{Token, tokens};
-use crate::sql_name::SqlName as _;
 
 /// An effect of a statement. Names include the database, if the text or a preceding USE has it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -33,12 +33,14 @@ mod views;
 pub use batch::{join_batch, split_batch, split_statements};
 pub use databases::rename_databases;
 pub use effect::StatementEffect;
-pub use literals::{strings_in, unquoted_text, with_exact_strings};
+pub use kind::{DdlKind, Object, Verb};
+pub use literals::{string_value, strings_in, unquoted_text, with_exact_strings};
 pub use rewrite::AddedPrimaryKey;
 pub use statement::Statement;
 pub use subject::Subject;
 pub use table_names::rename_tables;
 pub use text_schema::TextSchema;
+pub use text_table::table_of_definition;
 pub use views::creation_order;
 pub(crate) use views::{stored_query, takes_database_from_session};
 

@@ -12,8 +12,8 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use crate::cursor::Cursor;
+use crate::names::SqlName as _;
 use crate::sql::{Token, backtick};
-use crate::sql_name::SqlName as _;
 
 /// The words that end the FROM clause of a query.
 const AFTER_FROM: [&str; 11] = [

@@ -3,8 +3,8 @@
 use super::kind::{Object, Verb};
 use super::query_names::{Edit, QueryNames, full_name};
 use crate::cursor::Cursor;
+use crate::names::SqlName as _;
 use crate::sql::{Token, backtick, tokens};
-use crate::sql_name::SqlName as _;
 
 /// An occurrence of a table name in the statement.
 struct Mention {

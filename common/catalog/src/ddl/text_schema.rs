@@ -12,8 +12,8 @@ use super::text_column::Purpose;
 use super::text_table::{IndexKind, TableEditor};
 use crate::cursor::Cursor;
 use crate::ddl::{Name, Statement, StatementEffect, Subject};
+use crate::names::SqlName as _;
 use crate::sql::{Token, tokens};
-use crate::sql_name::SqlName as _;
 use crate::{Database, Ddl, SchemaChange, Table, TableKind, TableRef};
 
 /// Derived tables, columns and indexes get IDs above this one. TiDB's own IDs are below it.

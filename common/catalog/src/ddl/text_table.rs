@@ -5,8 +5,8 @@ use crate::ddl::text_column::{
     ColumnDefinition, Purpose, charset_of, default_collation, parse_column, parse_default,
     take_option_value,
 };
+use crate::names::SqlName as _;
 use crate::sql::{Token, tokens};
-use crate::sql_name::SqlName as _;
 use crate::{Column, Index, IndexColumn, Table, flag, tp};
 
 /// The first words of clauses that change neither columns, keys nor rows.

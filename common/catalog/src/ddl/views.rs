@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use serde_json::Value as Json;
 
 use super::query_names::QueryNames;
+use crate::names::SqlName as _;
 use crate::sql::{Token, tokens};
-use crate::sql_name::SqlName as _;
 use crate::{Table, TableKind, TableRef};
 
 /// The query that TiDB has stored for a view. It depends neither on a session's database nor on its

@@ -9,8 +9,8 @@ use binlog_types::{JobId, SchemaVersion, TableId};
 use super::{SchemaHistory, Version, Versions};
 use crate::ddl_text::renames;
 use crate::meta::{Job, job_type, partition_ids};
+use crate::names::SqlName as _;
 use crate::packed::PackedTable;
-use crate::sql_name::SqlName as _;
 use crate::{Table, TableKind};
 
 impl SchemaHistory {

@@ -16,10 +16,10 @@ mod early_jobs;
 mod enforced_indexes;
 mod existing_tables;
 mod gc;
-pub(crate) mod imports;
+pub mod imports;
 mod markers;
-pub(crate) mod reload;
-pub(crate) mod ttl;
+pub mod reload;
+pub mod ttl;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -31,8 +31,8 @@ use self::compare::{SameContent, may_name_another_database};
 pub use self::compare::{object_key, precedes_start, same_object};
 use crate::meta::marker::{DatedMarker, SchemaMarker};
 use crate::meta::{Job, job_type, parse_database, partition_ids};
+use crate::names::SqlName as _;
 use crate::packed::{PackedTable, unpack_json};
-use crate::sql_name::SqlName as _;
 use crate::{Database, Error, Table};
 use enforced_indexes::EnforcedHistory;
 

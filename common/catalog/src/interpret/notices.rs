@@ -6,7 +6,7 @@ use crate::history::ttl::has_ttl;
 use crate::interpret::Interpreter;
 use crate::interpret::remarks::{Remarks, SequenceValue, doubt_about};
 use crate::meta::{Job, Notice, is_being_imported, job_type};
-use crate::sql_name::SqlName as _;
+use crate::names::SqlName as _;
 use crate::{SchemaChange, TableKind, TableRef};
 
 const IMPORTED: &str = "the source has imported rows as files, which no binlog has";

@@ -94,7 +94,7 @@ fn a_table_that_br_creates_is_in_doubt() {
 
 #[test]
 fn a_restore_touches_only_the_tables_that_it_creates() {
-    use crate::internals::{ImportScope, ImportedTable};
+    use crate::history::imports::{ImportScope, ImportedTable};
     const SHOWN: &str = "CREATE TABLE `u` (\n  `id` int\n)";
     let checkpoint = |id, kind: &str| {
         let name = format!("__TiDB_BR_Temporary_{kind}_Restore_Checkpoint");
@@ -146,7 +146,7 @@ fn a_restore_touches_only_the_tables_that_it_creates() {
 
 #[test]
 fn an_ingestion_names_its_table_as_it_was_called_then() {
-    use crate::internals::ImportScope;
+    use crate::history::imports::ImportScope;
     let partitions = json!({"enable": true, "definitions": [{"id": 77}]});
     let renamed = with_field(&table(10, "renamed", 4), "partition", partitions);
     let mut interpreter = interpreter();

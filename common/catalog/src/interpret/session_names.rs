@@ -13,8 +13,8 @@ use crate::ddl::{
     join_batch, rename_tables, split_batch, stored_query, strings_in, takes_database_from_session,
     with_exact_strings,
 };
+use crate::names::SqlName as _;
 use crate::sql::{Token, TokenKind, backtick, tokens};
-use crate::sql_name::SqlName as _;
 use crate::{Ddl, SchemaChange, Table, TableKind, TableRef, comment_tidb_clauses};
 
 /// Makes the text of a DDL independent of its session.

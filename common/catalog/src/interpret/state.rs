@@ -9,8 +9,8 @@ use binlog_types::{CommitTs, SchemaVersion, TableId};
 use crate::filter::SYSTEM_SCHEMAS;
 use crate::history::{Version, Versions};
 use crate::meta::MAX_GLOBAL_ID;
+use crate::names::SqlName as _;
 use crate::packed::PackedTable;
-use crate::sql_name::SqlName as _;
 use crate::{Database, SchemaHistory, Table, TableRef};
 
 #[derive(Debug, Default)]

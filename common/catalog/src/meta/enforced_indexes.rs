@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::job_type;
 use super::json_keys::field;
 use super::parse::{canonical_json, parse_table};
-use crate::sql_name::SqlName as _;
+use crate::names::SqlName as _;
 use crate::{Error, Index, Table};
 
 /// The unique indexes of a table that TiDB still enforces.

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use super::parse::canonical_json;
 use super::{SchemaDiff, job_type};
+use crate::names::SqlName as _;
 use crate::row::stored_bytes;
-use crate::sql_name::SqlName as _;
 use crate::{Error, TableFilter};
 
 /// The ID of the column `job_meta` in `mysql.tidb_ddl_job`.

@@ -21,6 +21,8 @@ mod parse;
 mod running_ddl;
 mod write;
 
+#[doc(hidden)]
+pub use diff::requires_reload;
 pub use diff::{SchemaDiff, parse_diff};
 pub(crate) use early_job::job_in_effect;
 pub use early_job::may_be_in_effect;
@@ -30,10 +32,14 @@ pub(crate) use foreign_keys::{ForeignKey, cascading_keys};
 pub use job::{Job, objects_of_job, unreadable_job};
 pub use job_row::{JobStep, with_finished_ts};
 pub use keys::JOB_TABLE_ID;
+#[doc(hidden)]
+pub use keys::counter_key;
 pub use keys::{
     MetaKey, database_key, databases_range, diff_key, job_history_range, job_key, job_of_key,
     running_jobs_range, schema_version_key, sequence_of_key, table_key, tables_range,
 };
+#[doc(hidden)]
+pub use marker::SchemaMarker;
 pub use notice::Notice;
 pub use parse::{
     database_object, parse_database, parse_table, partial_unique_indexes, partition_ids,

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::json_types::PUBLIC;
-use crate::sql_name::SqlName as _;
+use crate::names::SqlName as _;
 use crate::{Column, Database, Index, Table, tp};
 
 fn name(text: &str) -> Value {

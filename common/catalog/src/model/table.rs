@@ -3,7 +3,7 @@
 use binlog_types::{SchemaVersion, TableId};
 
 use super::Column;
-use crate::sql_name::SqlName as _;
+use crate::names::SqlName as _;
 
 /// One column of an index.
 #[derive(Clone, Debug, PartialEq)]

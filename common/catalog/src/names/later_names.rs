@@ -6,7 +6,7 @@ use binlog_types::Range;
 
 use crate::SchemaHistory;
 use crate::cascades::versions_in;
-use crate::qualified_name::QualifiedName;
+use crate::names::QualifiedName;
 
 /// A name of a table, and when the table had it.
 #[derive(Clone, Debug, PartialEq, Eq)]

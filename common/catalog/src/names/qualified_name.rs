@@ -5,7 +5,7 @@ use std::fmt;
 use binlog_types::Doubt;
 use serde::{Deserialize, Serialize};
 
-use crate::sql_name::SqlName as _;
+use crate::names::SqlName as _;
 use crate::{FilterLists, TableRef};
 
 /// A table name, qualified with its database. The field names are persisted in the drainer's

@@ -33,6 +33,7 @@ pub(crate) use partition_loss::PartitionLoss;
 pub use partitioning::Partitioning;
 pub(crate) use plan::Plan;
 pub use project::Projection;
+pub use stored_rows::StoredRows;
 
 /// The column ID of TiDB's hidden row ID.
 pub(crate) const ROW_ID: i64 = -1;

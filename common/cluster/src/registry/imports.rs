@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::{ImportScope, ImportedTable};
+use binlog_catalog::history::imports::{ImportScope, ImportedTable};
 use binlog_types::{CommitTs, Doubt, DoubtCause, Range, Ts};
 use serde::{Deserialize, Serialize};
 

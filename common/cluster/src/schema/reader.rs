@@ -1,8 +1,6 @@
 //! Reads TiDB's schema from TiKV, page by page.
 
-use crate::{KeyValue, TikvClient};
-use binlog_catalog::internals::requires_reload;
-use binlog_catalog::meta::{self, JobStep, SchemaDiff};
+use binlog_catalog::meta::{self, JobStep, SchemaDiff, requires_reload};
 use binlog_proto::kvrpcpb::Op;
 use binlog_proto::store::SchemaObject;
 use binlog_types::{JobId, SchemaVersion, TableId, Ts};
@@ -10,6 +8,7 @@ use bytes::Bytes;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use super::FollowError;
+use crate::{KeyValue, TikvClient};
 
 /// How many entries to read at once. Each contains a database, a table or a job, so a page can have
 /// megabytes.

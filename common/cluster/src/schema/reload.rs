@@ -1,6 +1,6 @@
 //! Compares the stored history with the whole schema in TiKV, and stores whatever is missing.
 
-use binlog_catalog::internals::{Reload, ReloadCause};
+use binlog_catalog::history::reload::{Reload, ReloadCause};
 use binlog_catalog::packed::unpack;
 use binlog_types::{SchemaVersion, Ts};
 

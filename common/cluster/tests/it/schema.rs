@@ -14,8 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::codec::Datum;
-use binlog_catalog::internals::SchemaMarker;
-use binlog_catalog::meta::{self, JobSpec, job_type};
+use binlog_catalog::meta::{self, JobSpec, SchemaMarker, job_type};
 use binlog_catalog::{
     ColumnType, Event, Interpreted, Interpreter, SchemaChange, Table, TableBuilder,
 };

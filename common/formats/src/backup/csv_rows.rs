@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead as _};
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::backtick;
 
 use crate::backup::byte_source::PlainBytes;

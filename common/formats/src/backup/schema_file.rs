@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::sync::Arc;
 
-use binlog_catalog::internals::Verb;
+use binlog_catalog::ddl::Verb;
 use binlog_catalog::sql::tokens;
 use binlog_object_store::Location;
 

@@ -3,7 +3,8 @@
 
 use std::io::{self, BufRead as _};
 
-use binlog_catalog::internals::{Cursor, SqlName as _};
+use binlog_catalog::cursor::Cursor;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{Token, tokens};
 
 use crate::backup::byte_source::PlainBytes;

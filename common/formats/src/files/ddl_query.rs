@@ -1,7 +1,7 @@
 //! Builds the statement text that a binlog file stores for a DDL.
 
-use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::job_type;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{Ddl, SchemaChange, TableKind};
 

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use binlog_catalog::ddl::{Name, Statement, StatementEffect, Subject};
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{
     ChangeKind, Column, Ddl, Event, Index, IndexColumn, Row, RowChange, Table, TableRef,
     Transaction, tp,

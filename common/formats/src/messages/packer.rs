@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableRef};
 use binlog_types::CommitTs;

@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::sync::Arc;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Column, Index, IndexColumn, Table, TableRef, flag};
 use flate2::Compression;
 use flate2::read::DeflateDecoder;

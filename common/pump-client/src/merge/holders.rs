@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use binlog_catalog::internals::Coverage;
+use binlog_catalog::captured::Coverage;
 use binlog_catalog::{CapturedTables, FilterLists};
 use binlog_types::{CommitTs, Range, RecordId};
 

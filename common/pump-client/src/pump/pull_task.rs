@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::internals::Coverage;
+use binlog_catalog::captured::Coverage;
 use binlog_catalog::{CapturedTables, FilterLists};
 use binlog_proto::store::{HelloResponse, Selection, TablePattern, TableSelection};
 use binlog_types::{Backoff, CommitTs, Gap, GapReason, NodeId, Range};

@@ -1,6 +1,6 @@
 //! Generates the ALTER TABLE clauses for column changes, in the MySQL dialect.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Column, ColumnType, Ddl, Table, flag, tp};
 use binlog_sql_client::names::{backtick, mysql_table};
 

@@ -6,7 +6,9 @@
 use std::borrow::Cow;
 
 use binlog_catalog::Table;
-use binlog_catalog::internals::{Cursor, SqlName as _, Verb};
+use binlog_catalog::cursor::Cursor;
+use binlog_catalog::ddl::Verb;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{Token, tokens};
 
 /// Returns `text` without the clauses that drop an index missing from `before`, the table before

@@ -3,7 +3,7 @@
 //! Missing columns and oversized values need no check here, because the server reports them with an
 //! error or a warning.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{
     Column, ColumnType, Index, IndexColumn, Table, TableRef, doubt_about, flag, tp,
 };

@@ -5,7 +5,8 @@
 //! such column, TiDB compares bytewise, while other servers use the default collation of the
 //! character set.
 
-use binlog_catalog::internals::{Cursor, SqlName as _};
+use binlog_catalog::cursor::Cursor;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Table, tp};
 

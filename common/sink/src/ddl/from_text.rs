@@ -6,8 +6,7 @@
 use std::sync::Arc;
 
 use binlog_catalog::TableRef;
-use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::internals::table_of_definition;
+use binlog_catalog::ddl::{Statement, Subject, table_of_definition};
 use binlog_sql_client::shown_table::ShownTable;
 
 use super::create::{create_table, describe_table};

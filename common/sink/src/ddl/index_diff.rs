@@ -1,6 +1,6 @@
 //! Compares the indexes of two versions of a table.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Column, ColumnType, Index, Table, flag};
 
 use super::dialect::Dialect;

@@ -12,7 +12,8 @@ pub(crate) mod definition;
 pub(crate) mod sort_key;
 mod sqlite_bounds;
 
-use binlog_catalog::internals::{Cursor, SqlName as _};
+use binlog_catalog::cursor::Cursor;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Table, TableRef, tp};
 use binlog_sql_client::DbKind;

@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
+use binlog_catalog::column_pairs::unpaired_column;
 use binlog_catalog::ddl::{split_batch, with_exact_strings};
-use binlog_catalog::internals::unpaired_column;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, SchemaChange, TableKind, TableRef};
 use binlog_sql_client::DbKind;

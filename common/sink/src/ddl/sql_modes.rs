@@ -4,8 +4,9 @@
 //! This is a heuristic, so the sink compares the downstream result with the upstream definition.
 //! Backslashes need no mode: see [`binlog_catalog::ddl::with_exact_strings`].
 
+use binlog_catalog::cursor::Cursor;
 use binlog_catalog::ddl::strings_in;
-use binlog_catalog::internals::{Cursor, SqlName as _};
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Ddl, SchemaChange, tp};
 

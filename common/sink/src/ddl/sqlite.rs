@@ -7,7 +7,7 @@
 //!   that are unique upstream are therefore unique in SQLite as well.
 //! - For an ALTER TABLE, the sink creates a new table and copies the rows into it.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{Column, Ddl, Error, Index, Table, TableRef, TimeDefault, Value, tp};
 use binlog_sql_client::literal::{push_hex_digits, sqlite_text};

@@ -10,7 +10,7 @@
 //! - It recovers a table by its name, not by job ID, because job IDs differ downstream.
 //! - It turns [zoned columns](super::zoned_columns) into ordinary columns.
 
-use binlog_catalog::internals::Cursor;
+use binlog_catalog::cursor::Cursor;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Ddl, SchemaChange, TableKind, TableRef, tp};
 use binlog_sql_client::names::mysql_table;

@@ -1,6 +1,6 @@
 //! Matches the columns and indexes of two versions of a table.
 
-use binlog_catalog::internals::new_column_ids;
+use binlog_catalog::column_pairs::new_column_ids;
 use binlog_catalog::{Column, Ddl, Index, Table};
 
 use super::supported_parts::visible_columns;

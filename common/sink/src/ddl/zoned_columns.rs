@@ -4,7 +4,7 @@
 //! The downstream would compute them in UTC. Their values are in the binlogs, so the sink creates
 //! them as ordinary columns.
 
-use binlog_catalog::internals::Cursor;
+use binlog_catalog::cursor::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Table};
 

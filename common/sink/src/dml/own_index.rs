@@ -1,8 +1,8 @@
 //! Finds the unique indexes that exist only downstream. A REPLACE would silently delete rows that
 //! collide on them: see "Unique indexes of the destination" in docs/design/applying.md.
 
-use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::partial_unique_indexes;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Index, IndexColumn, Table};
 use binlog_sql_client::definitions::HIDDEN_KEY;
 

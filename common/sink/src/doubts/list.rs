@@ -7,8 +7,8 @@ mod aside;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::job_type;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 use serde::{Deserialize, Serialize};

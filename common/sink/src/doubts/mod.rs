@@ -21,8 +21,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::job_type;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableRef, doubt_about};
 use binlog_sql_client::Destination;
 use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause, JobId};

@@ -1,6 +1,6 @@
 //! Determines which table names a DDL claims, keeps and releases.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableRef};
 
 /// Returns a renamed table under its last name. One DDL may rename it several times.

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{IndexColumn, RowChange, TableRef};
 use binlog_formats::mysql_binlog::TableMap;
 use binlog_sql_client::literal::is_latin1;

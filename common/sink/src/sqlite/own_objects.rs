@@ -1,7 +1,7 @@
 //! Carries the user's indexes and triggers over to a table that an ALTER TABLE has rebuilt, and
 //! finds the columns and constraints that cannot be carried over.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::tokens;
 use sqlx::AssertSqlSafe;
 use sqlx::sqlite::SqliteConnection;

@@ -3,8 +3,7 @@
 //! If a statement names no collation, TiDB compares strings byte by byte. Other servers default to
 //! a case-insensitive collation, so keys that are distinct upstream could collide there.
 
-use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::internals::Verb;
+use binlog_catalog::ddl::{Statement, Subject, Verb};
 use binlog_catalog::sql::tokens;
 
 use crate::ddl::dialect::Dialect;

@@ -2,8 +2,11 @@
 //! mapper rewrites if the downstream requires it.
 
 use binlog_catalog::Ddl;
-use binlog_catalog::ddl::{Statement, StatementEffect, Subject, rename_tables};
-use binlog_catalog::internals::{Cursor, DdlKind, Object, SqlName as _, Verb};
+use binlog_catalog::cursor::Cursor;
+use binlog_catalog::ddl::{
+    DdlKind, Object, Statement, StatementEffect, Subject, Verb, rename_tables,
+};
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{Token, backtick, tokens};
 use binlog_sql_client::{StatementOutcome, shorten_sql};
 use binlog_types::{Doubt, DoubtCause};

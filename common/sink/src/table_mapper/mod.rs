@@ -21,7 +21,7 @@ mod tests;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{ChangeKind, Column, Row, Table, TableRef, Transaction};
 use binlog_sql_client::{Destination, Session};
 use binlog_types::{CommitTs, StartTs};

@@ -1,8 +1,8 @@
 //! Rewrites the identifiers in a DDL to the letter case used downstream. They are case-insensitive
 //! in TiDB, but not in MySQL and MariaDB on Linux.
 
-use binlog_catalog::ddl::{Statement, Subject, rename_databases};
-use binlog_catalog::internals::{SqlName as _, Verb};
+use binlog_catalog::ddl::{Statement, Subject, Verb, rename_databases};
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::tokens;
 use binlog_sql_client::names::backtick;
 use binlog_sql_client::{Session, definitions};

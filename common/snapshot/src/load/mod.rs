@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_cli::Progress;
 use binlog_formats::backup::DumpForm;
 use binlog_sink::{Doubts, TableMapper};

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use binlog_catalog::Ddl;
 use binlog_catalog::ddl::rename_databases;
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_formats::backup::OtherObject;
 use binlog_sink::{Doubts, MapperError, TableMapper};

@@ -1,6 +1,6 @@
 //! Removes `DEFAULT nextval(…)` from a CREATE TABLE, if the sequence does not exist downstream.
 
-use binlog_catalog::internals::Cursor;
+use binlog_catalog::cursor::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 
 /// Removes each default that uses a sequence for whose name `exists` is false. Returns the new

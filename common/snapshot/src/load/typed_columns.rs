@@ -1,6 +1,6 @@
 //! Rewrites the values in a batch that belong to columns of a given type.
 
-use binlog_catalog::internals::{Cursor, split_at_commas};
+use binlog_catalog::cursor::{Cursor, split_at_commas};
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_formats::backup::Batch;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_formats::backup::Batch;
 use binlog_sink::Error as SinkError;
 use binlog_sql_client::{Destination, Session};

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::RangeInclusive;
 
-use binlog_catalog::internals::PrintedJson;
+use binlog_catalog::codec::PrintedJson;
 use binlog_catalog::{Column, Table, tp};
 use binlog_sink::row_sql::json_type_position;
 use binlog_sql_client::DbKind;

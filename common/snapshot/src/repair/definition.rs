@@ -1,7 +1,7 @@
 //! Reads the metadata of the downstream table that a repair needs.
 
 use binlog_catalog::TableRef;
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_sql_client::definitions::{self, ColumnInfo, IndexPartInfo, sqlite};
 use binlog_sql_client::{Error, Session};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Column, Index, Table, TableRef};
 use binlog_sql_client::names::{backtick, sqlite_table_name};

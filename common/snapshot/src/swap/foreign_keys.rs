@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{Token, backtick, tokens};
 use binlog_catalog::{Index, Table, flag};
 use binlog_sql_client::shown_table::{Kind, Part, ShownTable};

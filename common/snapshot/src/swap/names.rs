@@ -3,7 +3,7 @@
 use std::fmt;
 
 use binlog_catalog::TableRef;
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_sql_client::names::mysql_table;
 use serde::{Deserialize, Serialize};
 

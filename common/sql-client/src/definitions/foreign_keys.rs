@@ -1,7 +1,7 @@
 //! The foreign keys of the tables that the account can see. Run these queries with
 //! [`Session::read`](crate::Session::read), which corrects what TiDB lists.
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 
 use super::query::{Query, Row, table_condition};
 use super::shown_keys::WantedKeys;

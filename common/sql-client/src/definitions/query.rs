@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use sqlx::Row as _;
 use sqlx::mysql::MySqlRow;
 

@@ -4,7 +4,7 @@
 //! <https://github.com/pingcap/tidb/issues/52350>. It also lists foreign keys that it does not
 //! enforce.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 
 use crate::shown_table::{Kind, ShownTable};
 

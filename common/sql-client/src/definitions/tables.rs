@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_types::TableId;
 
 use super::query::{Query, Row, first_column, table_condition};

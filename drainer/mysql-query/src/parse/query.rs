@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use sqlparser::ast;
 use sqlparser::parser::Parser;
 

@@ -1,6 +1,6 @@
 //! Converts sqlparser's FROM clauses, and distinguishes CTEs from real tables.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use sqlparser::ast;
 
 use super::dialect::tokens_of;

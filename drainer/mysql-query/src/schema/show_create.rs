@@ -1,7 +1,7 @@
 //! SHOW CREATE TABLE and SHOW CREATE DATABASE.
 
 use binlog_catalog::Table;
-use binlog_catalog::internals::string_value;
+use binlog_catalog::ddl::string_value;
 use binlog_catalog::sql::{TokenKind, backtick, tokens};
 
 use super::column_default::zoned_default;

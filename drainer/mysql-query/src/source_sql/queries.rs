@@ -1,6 +1,6 @@
 //! Generates the SQL for queries, mapping their tables to the names in TiDB.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::backtick;
 
 use crate::error::{SqlError, SqlResult};

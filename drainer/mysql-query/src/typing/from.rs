@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::slice::from_ref;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 
 use super::binder::{Binder, Bound, Source};
 use super::scope::{Clause, Field, has_views};

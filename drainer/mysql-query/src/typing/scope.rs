@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 
 use crate::budget::MemorySize;
 use crate::error::{SqlError, SqlResult};

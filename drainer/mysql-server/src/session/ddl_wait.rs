@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::meta::JobStep;
+use binlog_catalog::names::QualifiedName;
 use binlog_mysql_query::schema::RequiredMetadata;
 use tokio::time::{Instant, sleep};
 

@@ -1,7 +1,7 @@
 //! Queries TiDB for table size estimates.
 
 use binlog_catalog::TableRef;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_mysql_query::schema::{Estimate, Estimates};
 use binlog_snapshot::{Error, SnapshotReader};
 use binlog_sql_client::definitions::{self, TableStatistics};

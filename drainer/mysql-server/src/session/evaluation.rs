@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_mysql_query::context::Context;
 use binlog_mysql_query::result::Relation;
 use binlog_mysql_query::schema::{Estimates, Lookup, RequiredMetadata};

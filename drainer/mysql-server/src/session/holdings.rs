@@ -11,7 +11,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_formats::mysql_binlog::Point;
 use binlog_mysql_query::variables::Variables;
 use binlog_mysql_query::{SqlError, SqlResult};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_mysql_query::result::{Column, Relation};
 use binlog_mysql_query::schema::{RequiredMetadata, is_system_database};
 use binlog_mysql_query::tree::{Expr, Node, Set, Show, ShowKind, Statement};

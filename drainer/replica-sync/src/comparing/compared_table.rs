@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_sink::misplaced_row_queries;
 use binlog_snapshot::{Comparison, Side, TablePair};
 use binlog_types::CommitTs;

@@ -30,7 +30,7 @@ pub(super) use self::snapshots::Snapshots;
 use self::totals::RangeTotals;
 use self::verdict::Interruption;
 pub(super) use self::verdict::{Outcome, Verdict};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_upstream::Failure;
 
 use super::access::Access;

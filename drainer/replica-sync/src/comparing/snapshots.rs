@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_snapshot::{Side, Sides};
 use binlog_sql_client::{DbKind, Destination};
 use binlog_types::CommitTs;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_snapshot::{Fill, Pace, TablePair};
 use binlog_status_page::FirstCopyProgress;
 use binlog_types::Doubt;

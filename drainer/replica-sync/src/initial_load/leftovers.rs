@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_snapshot::Fill;
 use binlog_sql_client::Session;
 use binlog_upstream::Failure;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{TableKind, TableRef};
 use binlog_sink::existing_table_doubt;
 use binlog_snapshot::{Fill, TablePair};

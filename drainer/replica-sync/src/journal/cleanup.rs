@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_snapshot::{Fill, Swap, SwapError, SwapReport, SwapSession};
 use binlog_sql_client::{Destination, Session};
 use binlog_types::{Backoff, Doubt, DoubtCause};

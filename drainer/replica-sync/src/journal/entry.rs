@@ -1,6 +1,6 @@
 //! The journal entry for a copy of a single table.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_snapshot::{Blueprint, Swap};
 use binlog_types::{CommitTs, Doubt};
 use serde::{Deserialize, Serialize};

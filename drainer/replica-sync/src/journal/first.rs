@@ -1,6 +1,6 @@
 //! The journal entry for the initial load.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_types::CommitTs;
 use serde::{Deserialize, Serialize};
 

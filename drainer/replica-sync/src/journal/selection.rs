@@ -1,6 +1,6 @@
 //! The journal's record of which tables are replicated, and under which downstream names.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{FilterLists, TableFilter};
 use binlog_filter::Routes;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_catalog::Value;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_snapshot::{Repair, RepairedRows, SavedRows, Side, TablePair};
 use binlog_types::CommitTs;
 use binlog_upstream::Failure;

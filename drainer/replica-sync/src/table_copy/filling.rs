@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::meta::is_being_imported;
+use binlog_catalog::names::QualifiedName;
 use binlog_snapshot::{
     Blueprint, Fill, SnapshotReader, SourceDefinitions, SwapPlanner, SwapSession,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_snapshot::{SwapError, SwapOutcome, SwapSession};
 use binlog_sql_client::{DbKind, Destination};
 use binlog_types::{CommitTs, Doubt, DoubtCause};

@@ -9,7 +9,7 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_types::CommitTs;
 use binlog_upstream::Failure;
 use serde::de::{DeserializeOwned, IgnoredAny};

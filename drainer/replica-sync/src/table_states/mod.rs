@@ -15,7 +15,7 @@ mod tests;
 use std::path::Path;
 
 use binlog_catalog::Ddl;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_status_page::TableReport;
 use binlog_upstream::Failure;
 use parking_lot::{Mutex, MutexGuard};

@@ -1,6 +1,6 @@
 //! The requests and results of one table.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_snapshot::CompareProgress;
 use binlog_status_page::{TableReport, without_values};
 use binlog_types::CommitTs;

@@ -4,9 +4,10 @@ use std::fmt;
 
 use binlog_anomaly::{Accident, Detector, Undone};
 use binlog_catalog::{Event, Row, Table, TableFilter};
+use binlog_error::Error;
 use binlog_range::{CheckedRange, RowKey, Selection};
-use binlog_task::reading::read_events::read_events;
-use binlog_task::{Context, Error};
+use binlog_runner::Context;
+use binlog_runner::read_events::read_events;
 use binlog_types::{Range, local_time};
 
 /// The maximum number of accidents to print, and to look up in the index. The newest are chosen.

@@ -7,9 +7,9 @@
 
 use std::time::Duration;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
+use binlog_runner::Context;
 use binlog_sql_client::{Destination, MySqlDestination, Session, literal};
-use binlog_task::Context;
 use binlog_types::{RecordId, StartTs};
 
 use crate::statement_text::{one_line, without_values};

@@ -1,11 +1,10 @@
 //! The undo command for a group of cascading updates. `-changed` would select only the parent rows
 //! and orphan their children, so the command lists the group's transactions instead.
 
-use binlog_task::hints::flashback::full_name;
-use binlog_task::hints::shell::{Subcommand, Target, shell_command};
-use binlog_task::request::Request;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::{Range, RecordId};
+use binlog_hints::flashback::full_name;
+use binlog_hints::shell::{Subcommand, Target, shell_command};
+use binlog_selection::request::Request;
+use binlog_types::{Range, RecordId, TransactionId};
 
 use super::groups::UpdateGroup;
 use super::report::Activity;

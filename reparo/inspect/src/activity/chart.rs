@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use binlog_task::Error;
-use binlog_task::reading::counts::RowCounts;
+use binlog_error::Error;
+use binlog_runner::counts::RowCounts;
 use binlog_types::{Ts, local_time};
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};

@@ -3,7 +3,7 @@
 use binlog_catalog::ddl::{Statement, StatementEffect};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, Transaction};
 use binlog_range::CountedInterval;
-use binlog_task::reading::counts::RowCounts;
+use binlog_runner::counts::RowCounts;
 
 use super::interval::start_of_interval;
 use super::report::{Activity, DdlSummary, TransactionSummary};
@@ -181,7 +181,7 @@ mod tests {
     use std::collections::BTreeMap;
     use std::time::Duration;
 
-    use binlog_task::reading::counts::RowCounts;
+    use binlog_runner::counts::RowCounts;
     use binlog_types::{CommitTs, StartTs};
 
     use super::*;

@@ -9,13 +9,13 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::num::Wrapping;
 
 use binlog_anomaly::{MIN_ROWS, Undone};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{ChangeKind, Row, RowChange, Transaction};
-use binlog_task::hints::common_flags::table_argument;
-use binlog_task::hints::flashback::full_name;
-use binlog_task::output::masks::Masks;
-use binlog_task::output::row_text::{change_text, values_text};
-use binlog_task::selection::changed_columns::{ChangedColumns, changed_offsets};
+use binlog_hints::common_flags::table_argument;
+use binlog_hints::flashback::full_name;
+use binlog_render::masks::Masks;
+use binlog_render::row_text::{change_text, values_text};
+use binlog_selection::changed_columns::{ChangedColumns, changed_offsets};
 use binlog_types::{CommitTs, RecordId};
 
 use crate::statement_text::one_line;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use binlog_task::Error;
+use binlog_error::Error;
 use binlog_types::output_zone;
 use jiff::civil::{Date, date};
 use jiff::tz::TimeZone;

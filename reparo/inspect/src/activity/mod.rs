@@ -25,10 +25,11 @@ mod undo_commands;
 #[cfg(test)]
 mod tests;
 
+use binlog_error::Error;
+use binlog_hints::common_flags::CommonFlags;
 use binlog_range::CheckedRange;
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::reading::summary::Summary;
-use binlog_task::{Context, Error};
+use binlog_runner::Context;
+use binlog_runner::summary::Summary;
 use binlog_undo::Cascades;
 
 pub use self::authors::{Authorship, LoggedStatement, who_ran};

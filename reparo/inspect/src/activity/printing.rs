@@ -1,16 +1,15 @@
 //! Writes the result of `reparo activity` as text and as CSV.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::fs;
 use std::io::Write as _;
 use std::path::Path;
+use std::{fmt, fs};
 
 use binlog_anomaly::Undone;
 use binlog_anomaly::incidents::Incident;
+use binlog_error::Error;
 use binlog_render::csv_field;
-use binlog_task::Error;
-use binlog_task::reading::counts::RowCounts;
+use binlog_runner::counts::RowCounts;
 use binlog_types::{Ts, local_time, utc};
 
 use super::accidents::{self, MAX_ACCIDENTS};

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use binlog_anomaly::incidents::Finder;
 use binlog_catalog::Event;
+use binlog_error::Error;
 use binlog_range::{CheckedRange, Counting};
-use binlog_task::reading::read_events::read_and_count;
-use binlog_task::{Context, Error};
+use binlog_runner::Context;
+use binlog_runner::read_events::read_and_count;
 use binlog_types::{CommitTs, Range};
 
 use super::accidents;

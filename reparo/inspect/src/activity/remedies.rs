@@ -1,9 +1,9 @@
 //! Determines which mistakes are still unresolved, and suggests a single undo command for each.
 
 use binlog_anomaly::{Accident, AccidentKind, Undone};
-use binlog_task::Context;
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::hints::suggestions;
+use binlog_hints::common_flags::CommonFlags;
+use binlog_hints::suggestions;
+use binlog_runner::Context;
 use binlog_types::{CommitTs, RecordId, local_time};
 
 use super::accidents::{self, MAX_ACCIDENTS};

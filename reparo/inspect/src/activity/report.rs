@@ -6,10 +6,10 @@ use std::time::Duration;
 use binlog_anomaly::Accident;
 use binlog_anomaly::incidents::Incident;
 use binlog_catalog::TableFilter;
+use binlog_hints::common_flags::CommonFlags;
 use binlog_range::ReadBytes;
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::reading::counts::RowCounts;
-use binlog_task::reading::summary::Summary;
+use binlog_runner::counts::RowCounts;
+use binlog_runner::summary::Summary;
 use binlog_types::{CommitTs, RecordId, StartTs};
 use binlog_undo::Cascades;
 

@@ -8,9 +8,9 @@ use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, Transaction, Value,
     flag,
 };
-use binlog_task::output::masks::Masks;
-use binlog_task::selection::change_filter::ChangeFilter;
-use binlog_task::selection::changed_columns::ChangedColumns;
+use binlog_render::masks::Masks;
+use binlog_selection::change_filter::ChangeFilter;
+use binlog_selection::changed_columns::ChangedColumns;
 use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs, TableId};
 
 use super::groups::Grouping;

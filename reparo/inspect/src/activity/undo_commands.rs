@@ -4,13 +4,12 @@ use std::fmt::Display;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_anomaly::{Accident, AccidentKind};
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::hints::shell::{Subcommand, Target, shell_command};
-use binlog_task::hints::suggestions::{of_selection, of_transaction, restore, undo_ddl};
-use binlog_task::request::Request;
-use binlog_task::selection::changed_columns::ChangedColumns;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::{CommitTs, RecordId};
+use binlog_hints::common_flags::CommonFlags;
+use binlog_hints::shell::{Subcommand, Target, shell_command};
+use binlog_hints::suggestions::{of_selection, of_transaction, restore, undo_ddl};
+use binlog_selection::changed_columns::ChangedColumns;
+use binlog_selection::request::Request;
+use binlog_types::{CommitTs, RecordId, TransactionId};
 
 /// Returns the command that undoes a transaction. Returns `None` for binlog files,
 /// because they lack the key definitions that undo needs.
@@ -75,7 +74,7 @@ pub(super) fn undo_target(common: &CommonFlags, name: impl Display) -> Target {
 #[cfg(test)]
 mod tests {
     use binlog_anomaly::Undone;
-    use binlog_task::hints::inherited_flags::InheritedFlag;
+    use binlog_runner::inherited_flags::InheritedFlag;
     use binlog_types::StartTs;
 
     use super::*;

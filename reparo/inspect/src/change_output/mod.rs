@@ -9,8 +9,9 @@ mod writer;
 
 use std::path::Path;
 
-use binlog_task::output::text::{Format, TextWriter};
-use binlog_task::{Context, Error};
+use binlog_error::Error;
+use binlog_runner::Context;
+use binlog_runner::text_output::{Format, TextWriter};
 use binlog_types::Range;
 
 pub(crate) use self::writer::{ChangeWriter, Rows};

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use binlog_task::Error;
-use binlog_task::output::masks::Masks;
+use binlog_error::Error;
+use binlog_render::masks::Masks;
 use binlog_types::Range;
 
 use super::writer::{ChangeWriter, Rows};

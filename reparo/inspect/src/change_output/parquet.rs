@@ -4,9 +4,9 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 
 use binlog_catalog::Event;
+use binlog_error::Error;
+use binlog_render::masks::{EventMask, Masks};
 use binlog_render::parquet::{Content, Limits, Settings, Writer};
-use binlog_task::Error;
-use binlog_task::output::masks::{EventMask, Masks};
 use binlog_types::Range;
 
 use super::writer::{ChangeWriter, Rows};

@@ -1,8 +1,8 @@
 //! The trait through which `look` and `diff` write changes.
 
 use binlog_catalog::Event;
-use binlog_task::Error;
-use binlog_task::output::text::TextWriter;
+use binlog_error::Error;
+use binlog_runner::text_output::TextWriter;
 
 /// Whether an output holds every change (`look`), or one net change per row (`diff`).
 #[derive(Clone, Copy, Debug)]

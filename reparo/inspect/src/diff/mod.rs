@@ -9,17 +9,18 @@ use std::fmt;
 use std::path::PathBuf;
 
 use binlog_catalog::{ChangeKind, Chunk, Event, RowChange, Transaction};
+use binlog_error::Error;
+use binlog_hints::loss::Loss;
 use binlog_net_changes::{Image, MemoryLimits, NetChange, NetChangeBuilder, TableVersions};
 use binlog_range::{CheckedRange, RangeSettings};
-use binlog_task::hints::loss::Loss;
-use binlog_task::output::masks::Masks;
-use binlog_task::output::row_text::{change_text, values_text};
-use binlog_task::output::text::Format;
-use binlog_task::reading::counts::RowCounts;
-use binlog_task::reading::read_events::read_events;
-use binlog_task::reading::summary::Summary;
-use binlog_task::selection::change_filter::ChangeFilter;
-use binlog_task::{Context, Error};
+use binlog_render::masks::Masks;
+use binlog_render::row_text::{change_text, values_text};
+use binlog_runner::Context;
+use binlog_runner::counts::RowCounts;
+use binlog_runner::read_events::read_events;
+use binlog_runner::summary::Summary;
+use binlog_runner::text_output::Format;
+use binlog_selection::change_filter::ChangeFilter;
 use binlog_types::{CommitTs, SchemaVersion, StartTs, local_time};
 use binlog_undo::{FollowedTables, UndoReport, changes_unique_key};
 

@@ -5,11 +5,12 @@ mod text;
 use std::collections::{BTreeMap, HashMap};
 
 use binlog_anomaly::incidents::{Finder, Incident, Verb};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Event, SchemaChange};
+use binlog_error::Error;
 use binlog_range::{CheckedRange, Counting, ReadBytes};
-use binlog_task::reading::read_events::read_and_count;
-use binlog_task::{Context, Error};
+use binlog_runner::Context;
+use binlog_runner::read_events::read_and_count;
 use binlog_types::{CommitTs, Range, SourceGap};
 
 pub use self::text::{

@@ -4,8 +4,8 @@ use binlog_anomaly::Undone;
 use binlog_anomaly::incidents::{Effect, HarmfulDdl, Incident, Run, StaleSwap, Verb};
 use binlog_catalog::RowChange;
 use binlog_cli::text::counted;
-use binlog_task::output::masks::Masks;
-use binlog_task::output::row_text::{change_text, values_text};
+use binlog_render::masks::Masks;
+use binlog_render::row_text::{change_text, values_text};
 use binlog_types::{local_time, utc};
 use serde_json::{Value, json};
 

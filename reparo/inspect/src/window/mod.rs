@@ -9,10 +9,11 @@ mod suspects;
 
 use std::path::PathBuf;
 
+use binlog_error::Error;
 use binlog_formats::backup::{Backup, BackupFiles, BackupKind, find_backups};
+use binlog_hints::common_flags::CommonFlags;
 use binlog_range::{RangeFeed, RangeSettings, UnreachablePump};
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::{Context, Error};
+use binlog_runner::Context;
 use binlog_types::{CommitTs, Range, Ts};
 
 pub use report::{BackupWindow, Window};

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use binlog_formats::backup::Backup;
+use binlog_hints::common_flags::CommonFlags;
+use binlog_hints::suggestions;
 use binlog_range::Holding;
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::hints::suggestions;
 use binlog_types::{CommitTs, Range, local_time, utc};
 use serde_json::{Value, json};
 

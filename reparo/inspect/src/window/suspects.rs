@@ -2,10 +2,11 @@
 //! between its backup and its end.
 
 use binlog_catalog::TableFilter;
+use binlog_error::Error;
 use binlog_range::RangeFeed;
+use binlog_runner::Context;
+use binlog_runner::read_events::{read_batches, track_doubts};
 use binlog_sink::Doubts;
-use binlog_task::reading::read_events::{read_batches, track_doubts};
-use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, Doubt, DoubtCause, Range};
 
 /// Returns, for each of the sorted `starts`, the doubts with which a restore from there through

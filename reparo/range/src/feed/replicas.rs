@@ -10,7 +10,7 @@ mod missing;
 #[cfg(test)]
 mod tests;
 
-use binlog_catalog::internals::{Coverage, Held, Hole};
+use binlog_catalog::captured::{Coverage, Held, Hole};
 use binlog_catalog::{CapturedTables, FilterLists, TableList};
 use binlog_types::{CommitTs, Range};
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::DDL_UNDO_PREFIX;
+use binlog_catalog::undo_marks::DDL_UNDO_PREFIX;
 use binlog_range::saved::SavedCopies;
 use binlog_types::{CommitTs, Range, Ts};
 

@@ -5,7 +5,7 @@ use std::fmt;
 use binlog_anomaly::Undone;
 use binlog_anomaly::incidents::Incident;
 use binlog_inspect::incidents::{details, incident_json, title, title_with_suffix};
-use binlog_task::output::masks::Masks;
+use binlog_render::masks::Masks;
 use binlog_txn_correlation::GroupId;
 use serde_json::{Value, json};
 

@@ -7,8 +7,8 @@ use anyhow::Result;
 use binlog_anomaly::incidents::Run;
 use binlog_catalog::{Event, RowChange};
 use binlog_range::CheckedRange;
-use binlog_task::Context;
-use binlog_task::reading::read_events::read_batches;
+use binlog_runner::Context;
+use binlog_runner::read_events::read_batches;
 use binlog_txn_correlation::{GroupId, Limits, ListedGroup, Timeline};
 use binlog_types::{CommitTs, Range, RecordId, SourceGap};
 

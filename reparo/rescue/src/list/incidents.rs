@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, HashSet};
 use anyhow::Result;
 use binlog_anomaly::MIN_ROWS;
 use binlog_anomaly::incidents::{Effect, Finder, Incident, Verb};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_inspect::incidents::{Search, search, warning_of_swap};
 use binlog_range::CheckedRange;
+use binlog_runner::Context;
 use binlog_sql_client::definitions::small_tables;
 use binlog_sql_client::names::mysql_table;
-use binlog_task::Context;
 use binlog_types::local_time;
 
 use super::matching::Matches;

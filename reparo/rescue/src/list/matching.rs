@@ -7,10 +7,10 @@ use anyhow::Result;
 use binlog_anomaly::incidents::{ChosenRuns, Incident, MAX_PAUSE_MILLIS, Run};
 use binlog_catalog::Event;
 use binlog_range::CheckedRange;
+use binlog_runner::Context;
+use binlog_runner::read_events::read_events;
+use binlog_selection::change_filter::ChangeFilter;
 use binlog_sql_client::Session;
-use binlog_task::Context;
-use binlog_task::reading::read_events::read_events;
-use binlog_task::selection::change_filter::ChangeFilter;
 use binlog_types::{Range, RecordId};
 use sha2::{Digest as _, Sha256};
 

@@ -4,12 +4,12 @@
 
 use anyhow::Result;
 use binlog_anomaly::incidents::{ChosenRuns, Incident};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Event, TableFilter};
 use binlog_inspect::incidents::SEARCH_MILLIS;
 use binlog_range::{CheckedRange, RangeSettings, Source};
-use binlog_task::Context;
-use binlog_task::reading::read_events::read_events;
+use binlog_runner::Context;
+use binlog_runner::read_events::read_events;
 use binlog_types::{CommitTs, Range, RecordId};
 
 use crate::cluster::{Cluster, all_tables};

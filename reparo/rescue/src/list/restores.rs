@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
 use binlog_anomaly::incidents::Incident;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_sql_client::Session;
-use binlog_task::state_tables::own_tables::ACTIONS;
+use binlog_state_tables::own_tables::ACTIONS;
 use binlog_types::{ActionEntry, CommitTs};
 
 /// The action log has a resolution of one second, and uses another machine's clock.

@@ -13,10 +13,10 @@ use std::collections::{BTreeSet, HashMap};
 
 use anyhow::{Context as _, Result};
 use binlog_anomaly::incidents::{Incident, RESCUE_PREFIX, RescueState};
-use binlog_catalog::internals::DDL_UNDO_PREFIX;
+use binlog_catalog::undo_marks::DDL_UNDO_PREFIX;
 use binlog_row_history::Plan;
 use binlog_sql_client::{Session, literal};
-use binlog_task::state_tables::own_tables::mark_statement;
+use binlog_state_tables::own_tables::mark_statement;
 use binlog_types::{CommitTs, Range, RecordId, StartTs};
 
 use self::tables::{PLANS, TRANSACTIONS};

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use binlog_anomaly::incidents::{Incident, RELEASED_RUN, RESCUE_PREFIX};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_row_history::{Part, Plan, Reference, Run};
 use binlog_sql_client::Session;
 use binlog_sql_client::definitions::all_foreign_keys;

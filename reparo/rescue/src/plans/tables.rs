@@ -1,6 +1,6 @@
 //! The state tables of rescues. The suffix of a table name is its format version.
 
-use binlog_catalog::internals::REPARO_SCHEMA;
+use binlog_catalog::undo_marks::REPARO_SCHEMA;
 use binlog_sql_client::OwnTable;
 
 const OPTIONS: &str = "CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use binlog_anomaly::incidents::RUN_PREFIX;
 use binlog_sink::BEGIN_SQL;
 use binlog_sql_client::{MAX_IDLE_SECONDS, Session, literal};
-use binlog_task::state_tables::own_tables::{LOCK_TIMEOUT_SECONDS, UNDO};
+use binlog_state_tables::own_tables::{LOCK_TIMEOUT_SECONDS, UNDO};
 
 use super::tables::{PLANS, TRANSACTIONS, TURN};
 

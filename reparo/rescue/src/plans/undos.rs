@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result};
 use binlog_anomaly::incidents::OF_UNDO;
 use binlog_row_history::{Plan, Run};
 use binlog_sql_client::Session;
-use binlog_task::state_tables::own_tables::UNDO;
+use binlog_state_tables::own_tables::UNDO;
 use binlog_types::CommitTs;
 
 #[derive(Debug, Default)]

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_cli::text::counted;
 use binlog_txn_correlation::{Basis, Group, Label};
 use binlog_undo_ddl::OldRowCount;

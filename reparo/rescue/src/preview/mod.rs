@@ -8,12 +8,12 @@ mod changes;
 
 use anyhow::Result;
 use binlog_anomaly::incidents::HarmfulDdl;
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_cli::text::{TEXT_WIDTH, counted, height, truncated};
+use binlog_hints::loss::ttl_warning;
 use binlog_inspect::incidents::{details, statement_of};
-use binlog_task::Context;
-use binlog_task::hints::loss::ttl_warning;
-use binlog_task::output::masks::Masks;
+use binlog_render::masks::Masks;
+use binlog_runner::Context;
 use binlog_txn_correlation::Group;
 use binlog_undo_ddl::OldRowCount;
 use serde_json::{Value, json};

@@ -13,7 +13,7 @@ use binlog_anomaly::MIN_ROWS;
 use binlog_anomaly::incidents::{Incident, Verb};
 use binlog_inspect::incidents::summary_of;
 use binlog_range::CheckedRange;
-use binlog_task::Context;
+use binlog_runner::Context;
 use binlog_txn_correlation::{Group, GroupId, Label, Named, REACH_MILLIS, Reason, Survey, Topic};
 use binlog_types::{CommitTs, Range, RecordId, local_time};
 

@@ -7,9 +7,9 @@ use binlog_anomaly::incidents::Incident;
 use binlog_catalog::{Event, RowChange};
 use binlog_range::{CheckedRange, RangeSettings};
 use binlog_row_history::Reference;
+use binlog_runner::Context;
+use binlog_runner::read_events::read_events;
 use binlog_sql_client::definitions::all_foreign_keys;
-use binlog_task::Context;
-use binlog_task::reading::read_events::read_events;
 use binlog_txn_correlation::{
     DeclaredKey, Group, Limits, Named, REACH_MILLIS, Survey, Timeline, survey,
 };

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 use binlog_anomaly::incidents::{Incident, Verb};
 use binlog_catalog::TableRef;
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_row_history::{Answer, Plan, Resolution, whole_rows_of};
 use binlog_undo_ddl::parts;
 

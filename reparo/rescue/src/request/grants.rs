@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use binlog_anomaly::incidents::HarmfulDdl;
 use binlog_catalog::TableKind;
-use binlog_catalog::internals::REPARO_SCHEMA;
+use binlog_catalog::undo_marks::REPARO_SCHEMA;
 use binlog_row_history::Plan;
 use binlog_sql_client::Grants;
 

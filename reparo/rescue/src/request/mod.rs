@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 use binlog_anomaly::incidents::{HarmfulDdl, Incident};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_row_history::{DdlMistake, Part, Plan, Reference};
+use binlog_runner::Context;
 use binlog_sql_client::definitions;
-use binlog_task::Context;
 use binlog_txn_correlation::{Basis, Label};
 use binlog_types::{CommitTs, Range, RecordId};
 

@@ -2,7 +2,7 @@
 //! and the application may delete a parent concurrently.
 
 use binlog_anomaly::incidents::{Effect, Incident, Verb};
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_sql_client::Session;
 use binlog_sql_client::definitions::ForeignKey;
 use binlog_sql_client::names::mysql_table;

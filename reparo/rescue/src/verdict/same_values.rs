@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
+use binlog_render::masks::Masks;
+use binlog_render::row_text::key_text;
 use binlog_row_history::Target;
-use binlog_task::output::masks::Masks;
-use binlog_task::output::row_text::key_text;
 
 const MAX_NAMED_ROWS: usize = 10;
 

@@ -1,12 +1,12 @@
 //! Saves the rows that a rescue did not restore, or that are suspect, together with their values.
 
 use anyhow::Result;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Row, Table};
 use binlog_row_history::{Target, Targets};
+use binlog_runner::producer::Producer;
 use binlog_sql_client::names::backtick;
 use binlog_sql_client::{Session, literal};
-use binlog_task::reading::producer::Producer;
 use binlog_types::CommitTs;
 use sha2::{Digest as _, Sha256};
 

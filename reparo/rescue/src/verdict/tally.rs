@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{ChangeKind, RowChange, TableRef};
 use binlog_cli::text::{counted, truncated};
+use binlog_render::masks::Masks;
+use binlog_render::row_text::values_text;
 use binlog_row_history::{Conflict, Fate, PlanSet, Removal, Target, Targets};
-use binlog_task::output::masks::Masks;
-use binlog_task::output::row_text::values_text;
 use sha2::{Digest as _, Sha256};
 
 use super::same_values::SameValues;

@@ -3,17 +3,17 @@
 //! missing from them.
 
 use anyhow::Result;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Row, TableRef};
 use binlog_cli::text::counted;
 use binlog_net_changes::codec::put_optional_row;
+use binlog_render::masks::Masks;
+use binlog_render::row_text::key_text;
 use binlog_row_history::{Fate, Target, Targets};
+use binlog_runner::producer::Producer;
 use binlog_snapshot::SnapshotReader;
 use binlog_sql_client::MySqlDestination;
 use binlog_sql_client::error_class::{MISSING_OBJECT, server_code};
-use binlog_task::output::masks::Masks;
-use binlog_task::output::row_text::key_text;
-use binlog_task::reading::producer::Producer;
 use binlog_types::CommitTs;
 
 const ROWS_PER_QUERY: usize = 200;

@@ -3,11 +3,11 @@
 
 use anyhow::Result;
 use binlog_row_history::{Fate, Target, Targets};
+use binlog_runner::producer::Producer;
 use binlog_sql_client::Session;
 use binlog_sql_client::error_class::{ErrorClass, classify};
 use binlog_sql_client::names::{backtick, mysql_table};
-use binlog_task::reading::producer::Producer;
-use binlog_task::state_tables::own_tables::mark_statement;
+use binlog_state_tables::own_tables::mark_statement;
 use binlog_types::CommitTs;
 
 use crate::plans::turn::Turn;

@@ -5,17 +5,18 @@ use std::cmp::Reverse;
 use std::path::PathBuf;
 
 use anyhow::Result;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_cli::shell_word;
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
 use binlog_inspect::incidents::statement_of;
+use binlog_row_changes::side_table::CopiedTable;
 use binlog_row_history::{DdlMistake, History, Plan, Remarks};
-use binlog_task::error::undo_ddl::DdlUndoError;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_task::{Context, Error};
-use binlog_types::Range;
+use binlog_runner::Context;
+use binlog_types::{Range, TransactionId};
 use binlog_undo::UndoSettings;
 use binlog_undo_ddl::{
-    CopiedTable, DdlUndoReport, Goal, RescueStep, read_old_rows, undo_ddl_in_rescue,
+    DdlUndoReport, Goal, RescueStep, read_copied_tables, read_old_rows, undo_ddl_in_rescue,
 };
 
 use crate::cluster::{Cluster, filter_of};
@@ -67,7 +68,7 @@ impl DdlUndos {
         });
         let mut undos = DdlUndos { all: own.collect(), ..DdlUndos::default() };
         if !undos.all.is_empty() {
-            undos.add_waiting(&plans.all, &CopiedTable::read_all(&mut cluster.session).await?);
+            undos.add_waiting(&plans.all, &read_copied_tables(&mut cluster.session).await?);
         }
         undos.all.sort_by_key(|undo| Reverse((undo.mistake.commit_ts, undo.mistake.job)));
         undos.step.new_ids.clone_from(&cluster.settings.new_ids);
@@ -120,7 +121,7 @@ impl DdlUndos {
             self.call(at, Goal::Definitions, cluster, context).await?;
         }
         if self.all.iter().any(|undo| undo.other_plan.is_some()) {
-            let copies = CopiedTable::read_all(&mut cluster.session).await?;
+            let copies = read_copied_tables(&mut cluster.session).await?;
             let is_ready = |undo: &DdlUndo| copies.iter().any(|copy| copy.job == undo.mistake.job);
             self.all.retain(|undo| undo.other_plan.is_none() || is_ready(undo));
         }
@@ -200,8 +201,7 @@ impl DdlUndos {
                 Some(Err(why)) => verdict.differences.push(format!("{title}: {why}")),
                 None => {}
             }
-            if has_load && !has_begun(&mistake, &CopiedTable::read_all(&mut cluster.session).await?)
-            {
+            if has_load && !has_begun(&mistake, &read_copied_tables(&mut cluster.session).await?) {
                 let text = format!("{title}: the loaded rows stay until the old ones can return");
                 verdict.differences.push(text);
             }

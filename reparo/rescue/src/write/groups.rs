@@ -3,9 +3,9 @@
 use binlog_anomaly::incidents::Effect;
 use binlog_cli::shell_word;
 use binlog_cli::text::counted;
+use binlog_hints::common_flags::CommonFlags;
 use binlog_inspect::incidents::summary_of;
-use binlog_task::Context;
-use binlog_task::hints::common_flags::CommonFlags;
+use binlog_runner::Context;
 use binlog_txn_correlation::{Group, Label, Reason};
 
 use crate::cluster::Cluster;

@@ -19,14 +19,14 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result};
 use binlog_anomaly::incidents::HarmfulDdl;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_cli::shell_word;
+use binlog_hints::common_flags::CommonFlags;
 use binlog_row_history::Target;
+use binlog_runner::Context;
 use binlog_sql_client::Destination;
 use binlog_sql_client::definitions::ForeignKey;
-use binlog_task::Context;
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::state_tables::action_log::ActionLog;
+use binlog_state_tables::action_log::ActionLog;
 
 use self::ddls::DdlUndos;
 use self::rows::{Rows, Writer};

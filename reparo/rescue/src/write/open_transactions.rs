@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_sql_client::Session;
 use binlog_sql_client::definitions::storage_ids;
 use binlog_types::CommitTs;

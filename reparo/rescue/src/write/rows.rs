@@ -8,9 +8,9 @@ use anyhow::Result;
 use binlog_anomaly::incidents::RescueState;
 use binlog_range::Source;
 use binlog_row_history::{Fate, Plan, Run, Target, Targets};
+use binlog_runner::Context;
 use binlog_sql_client::Destination;
 use binlog_sql_client::definitions::storage_ids;
-use binlog_task::Context;
 use binlog_undo::{GivenChange, GivenChanges, GuardedRun, RunSettings, UndoReport};
 
 use super::counters::{Corrections, correction};

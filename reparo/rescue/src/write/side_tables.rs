@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use binlog_row_history::{Conflict, Fate, Obstacle, OldRow, Target, Targets};
+use binlog_runner::producer::Producer;
 use binlog_sql_client::Session;
-use binlog_task::reading::producer::Producer;
 use binlog_types::CommitTs;
+use binlog_undo_ddl::{discard_side_rows, hold_side_rows};
 
 use crate::verdict::tally::why_left;
 
@@ -60,8 +61,8 @@ pub(super) async fn settle(
         numbers.sort_unstable();
         let copy = &facts.copies[copy];
         match treatment {
-            Treatment::Discard => copy.discard(session, &numbers).await?,
-            _ => copy.hold(session, &numbers, treatment == Treatment::Hold).await?,
+            Treatment::Discard => discard_side_rows(session, copy, &numbers).await?,
+            _ => hold_side_rows(session, copy, &numbers, treatment == Treatment::Hold).await?,
         }
         has_discarded |= treatment == Treatment::Discard;
     }

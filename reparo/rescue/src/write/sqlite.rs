@@ -3,10 +3,10 @@
 use anyhow::{Result, ensure};
 use binlog_catalog::{Row, TableRef};
 use binlog_row_history::{Fate, Target, Targets};
+use binlog_runner::producer::Producer;
 use binlog_sink::bulk::{replicated_columns, write_row};
 use binlog_sql_client::names::double_quote;
 use binlog_sql_client::{DbKind, Session};
-use binlog_task::reading::producer::Producer;
 use binlog_types::CommitTs;
 
 /// Returns the number of changed rows.

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Row, TableRef};
+use binlog_error::Error;
 use binlog_net_changes::NetChangeBuilder;
 use binlog_net_changes::codec::row_size;
+use binlog_render::masks::Masks;
+use binlog_render::row_text::key_text;
+use binlog_runner::producer::Producer;
 use binlog_sink::{Error as SinkError, Fingerprints, row_counts};
 use binlog_sql_client::Session;
-use binlog_task::Error;
-use binlog_task::output::masks::Masks;
-use binlog_task::output::row_text::key_text;
-use binlog_task::reading::producer::Producer;
 use binlog_types::{CommitTs, TableId};
 use binlog_undo::FollowedTables;
 

@@ -1,7 +1,7 @@
 //! Counts the changes of a table, and computes a digest of them.
 
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Value};
-use binlog_task::reading::counts::RowCounts;
+use binlog_runner::counts::RowCounts;
 use binlog_types::CommitTs;
 use sha2::{Digest as _, Sha256};
 

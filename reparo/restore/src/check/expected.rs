@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, TableFilter, TableKind, TableRef};
+use binlog_error::Error;
 use binlog_net_changes::{MemoryLimits, NetChangeBuilder};
-use binlog_task::Error;
 use binlog_types::{CommitTs, Range, TableId};
 use binlog_undo::{FollowedTables, UndoReport};
 

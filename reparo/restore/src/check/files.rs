@@ -4,10 +4,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::{ChangeKind, Column, Event, Row, RowChange, Table, TableFilter, TableRef};
+use binlog_error::Error;
 use binlog_sql_client::Session;
-use binlog_task::Error;
 use binlog_types::{CommitTs, TableId};
 
 use super::expected::ExpectedContents;

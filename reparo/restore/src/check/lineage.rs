@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use binlog_catalog::ddl::{Name as NameInStatement, Statement, StatementEffect};
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::{Ddl, TableFilter};
 use binlog_formats::files::conventions::ddl_query;
 use binlog_types::CommitTs;

@@ -20,16 +20,18 @@ mod lineage;
 mod report;
 
 use binlog_catalog::{Event, TableFilter};
+use binlog_error::Error;
 use binlog_net_changes::MemoryLimits;
 use binlog_pump_client::EventBatch;
 use binlog_range::{CheckedRange, RangeSettings};
+use binlog_runner::Context;
+use binlog_runner::read_events::{read_batches, track_doubts};
+use binlog_runner::summary::Summary;
 use binlog_sink::Doubts;
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::{Destination, Session};
-use binlog_task::reading::read_events::{read_batches, track_doubts};
-use binlog_task::reading::summary::Summary;
-use binlog_task::{Context, Error};
 use binlog_types::Doubt;
+
 use expected::ExpectedContents;
 use files::FileMapper;
 use lineage::Lineage;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use binlog_catalog::Event;
-use binlog_task::reading::summary::Summary;
+use binlog_runner::summary::Summary;
 
 use super::digest::TableDigest;
 

@@ -6,9 +6,9 @@ use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Database, Ddl, Row, RowChange, SchemaChange, TableBuilder,
     TableFilter, TableRef, TimeKind, Transaction, Value,
 };
+use binlog_render::masks::Masks;
 use binlog_sink::{Sink, SinkOptions};
 use binlog_sql_client::MySqlDestination;
-use binlog_task::output::masks::Masks;
 use binlog_testkit::SqlServer;
 use binlog_types::{ClusterId, CommitTs, JobId, Range, SchemaVersion, StartTs, TableId, Zone};
 use binlog_undo::{UndoBuilder, UndoScope, write_undo_script};

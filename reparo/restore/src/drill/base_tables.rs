@@ -8,10 +8,10 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use binlog_catalog::{Database, Ddl, Event, SchemaChange, TableKind, TableRef};
+use binlog_error::Error;
 use binlog_range::Renames;
 use binlog_sink::{Sink, SinkOptions};
 use binlog_sql_client::Destination;
-use binlog_task::Error;
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 
 /// The tables that a range uses but does not create.

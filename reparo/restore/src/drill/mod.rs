@@ -20,13 +20,14 @@ use std::fmt;
 use std::time::Duration;
 
 use binlog_catalog::Event;
+use binlog_error::Error;
 use binlog_formats::backup::{Backup, BackupFiles, BackupKind};
 use binlog_range::{CheckedRange, Error as RangeError, RangeSettings};
+use binlog_runner::Context;
+use binlog_runner::backup_to_load::BackupToLoad;
+use binlog_runner::read_events::read_events;
 use binlog_sql_client::{Destination, Session};
-use binlog_task::backup_to_load::BackupToLoad;
-use binlog_task::reading::read_events::read_events;
-use binlog_task::state_tables::action_log::ActionLog;
-use binlog_task::{Context, Error};
+use binlog_state_tables::action_log::ActionLog;
 use binlog_types::{CommitTs, Ts};
 use tokio::time::Instant;
 

@@ -3,11 +3,11 @@
 //! A drill persists the names of its databases before it creates them. If the drill is killed, the
 //! next drill drops exactly the saved databases.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
+use binlog_error::Error;
 use binlog_snapshot::{LOAD_TABLES, SCHEMA};
 use binlog_sql_client::names::backtick;
 use binlog_sql_client::{Destination, MAX_IDLE_SECONDS, Session, definitions};
-use binlog_task::Error;
 
 use crate::own_tables::{DRILL, DRILL_LOCK};
 use crate::restore::table::RestoreTable;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use binlog_net_changes::MemoryLimits;
 use binlog_range::RangeSettings;
+use binlog_runner::backup_to_load::BackupToLoad;
 use binlog_sql_client::Destination;
-use binlog_task::backup_to_load::BackupToLoad;
 use binlog_types::Ts;
 
 /// What to restore in a drill, and where.

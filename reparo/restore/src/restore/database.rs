@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use binlog_catalog::{Event, Transaction};
+use binlog_error::Error;
 use binlog_formats::files::has_definition;
 use binlog_pump_client::EventBatch;
 use binlog_range::{CheckedRange, RangeFeed};
 use binlog_sink::{Checkpoint, Doubts, TableMapper, with_ttl_off};
-use binlog_task::Error;
 use binlog_types::{CommitTs, SchemaVersion, SourceGap, TableId, local_time};
 use tokio::time::Instant;
 

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use binlog_error::Error;
 use binlog_pump_client::EventBatch;
 use binlog_range::CheckedRange;
+use binlog_runner::Context;
+use binlog_runner::read_events::track_doubts;
+use binlog_runner::text_output::TextWriter;
 use binlog_sink::Doubts;
-use binlog_task::output::text::TextWriter;
-use binlog_task::reading::read_events::track_doubts;
-use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, SourceGap, TableId};
 
 use super::database::DatabaseWriter;

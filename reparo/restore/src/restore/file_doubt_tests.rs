@@ -7,12 +7,13 @@ use std::sync::Arc;
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, Transaction, Value,
 };
+use binlog_error::Error;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
+use binlog_runner::Context;
+use binlog_runner::summary::Summary;
+use binlog_runner::text_output::Format;
 use binlog_sink::{Checkpoint, FileDestination, Sink};
-use binlog_task::output::text::Format;
-use binlog_task::reading::summary::Summary;
-use binlog_task::state_tables::action_log::ActionLog;
-use binlog_task::{Context, Error};
+use binlog_state_tables::action_log::ActionLog;
 use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause, SchemaVersion, StartTs, TableId, Ts};
 
 use super::run::restore;

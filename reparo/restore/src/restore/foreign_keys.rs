@@ -5,13 +5,13 @@
 //! the other copies, they would then reject new rows. If they referenced the live tables instead,
 //! the copy would block changes of those tables, or the changes would cascade into it.
 
-use binlog_catalog::internals::SCRATCH_PREFIX;
 use binlog_catalog::sql::backtick;
+use binlog_catalog::undo_marks::SCRATCH_PREFIX;
 use binlog_range::RangeSettings;
+use binlog_runner::source_cluster::is_source;
 use binlog_sink::Error;
 use binlog_sql_client::definitions::{self, ForeignKeyActions};
 use binlog_sql_client::{Destination, Session};
-use binlog_task::source_cluster::is_source;
 use binlog_types::ClusterId;
 
 /// Drops the foreign keys of the copies. Returns a note for each key, with the statement that

@@ -14,9 +14,9 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use binlog_catalog::{Ddl, Event, SchemaChange, TableRef};
+use binlog_error::Error;
 use binlog_net_changes::{LastImages, MAX_TRANSACTION_BYTES, MemoryLimits, Step, TableImages};
 use binlog_pump_client::EventBatch;
-use binlog_task::Error;
 use binlog_types::{CommitTs, RecordId, TableId};
 use tokio::time::Instant;
 

@@ -6,11 +6,12 @@ use std::fmt;
 use std::time::Duration;
 
 use binlog_catalog::{ChangeKind, Chunk, Event, Row, Transaction, Value};
+use binlog_error::Error;
 use binlog_range::{CheckedRange, RangeSettings};
-use binlog_task::reading::counts::RowCounts;
-use binlog_task::reading::read_events::read_events;
-use binlog_task::reading::summary::Summary;
-use binlog_task::{Context, Error};
+use binlog_runner::Context;
+use binlog_runner::counts::RowCounts;
+use binlog_runner::read_events::read_events;
+use binlog_runner::summary::Summary;
 use binlog_types::{ByteSize, CommitTs, RecordId, local_time};
 use tokio::time::Instant;
 

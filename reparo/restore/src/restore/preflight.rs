@@ -1,10 +1,11 @@
 //! Scans the whole range before a restore writes anything, and checks the downstream against it.
 
+use binlog_error::Error;
 use binlog_net_changes::LastImages;
 use binlog_pump_client::EventBatch;
 use binlog_range::CheckedRange;
-use binlog_task::reading::read_events::read_batches;
-use binlog_task::{Context, Error};
+use binlog_runner::Context;
+use binlog_runner::read_events::read_batches;
 
 use super::live::LiveDataCheck;
 use super::next_ddl::NextDdlFinder;

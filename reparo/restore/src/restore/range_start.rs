@@ -2,10 +2,10 @@
 //! have to reread them.
 
 use binlog_catalog::{Event, Remarks};
+use binlog_error::Error;
 use binlog_net_changes::LastImages;
 use binlog_pump_client::EventBatch;
-use binlog_task::Error;
-use binlog_task::reading::counts::Counts;
+use binlog_runner::counts::Counts;
 use binlog_types::{CommitTs, SchemaVersion, TableId};
 
 /// The net changes of a prefix of the range. The prefix ends before the first DDL, or when the

@@ -5,9 +5,10 @@
 //! have emptied the downstream deliberately. Reparo distinguishes the two cases by checking whether
 //! the restored rows are present.
 
+use binlog_error::Error;
 use binlog_range::CheckedRange;
+use binlog_runner::Context;
 use binlog_sql_client::error_class::{MISSING_OBJECT, server_code};
-use binlog_task::{Context, Error};
 use binlog_types::CommitTs;
 
 use crate::check::{ProveSettings, TableComparison, prove};

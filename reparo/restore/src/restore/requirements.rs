@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, TableKind, TableRef};
+use binlog_error::Error;
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::{Destination, Session, definitions};
-use binlog_task::Error;
 use binlog_types::CommitTs;
 
 use super::settings::RestoreSettings;

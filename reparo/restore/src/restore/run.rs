@@ -1,13 +1,14 @@
 //! `reparo` without a subcommand: restores a range of binlogs.
 
 use binlog_catalog::Event;
+use binlog_error::Error;
 use binlog_pump_client::EventBatch;
 use binlog_range::{CheckedRange, RangeReader};
-use binlog_task::reading::counts::Counts;
-use binlog_task::reading::progress_bar::ProgressBar;
-use binlog_task::reading::summary::Summary;
-use binlog_task::state_tables::action_log::ActionLog;
-use binlog_task::{Context, Error};
+use binlog_runner::Context;
+use binlog_runner::counts::Counts;
+use binlog_runner::progress_bar::ProgressBar;
+use binlog_runner::summary::Summary;
+use binlog_state_tables::action_log::ActionLog;
 use binlog_types::{CommitTs, Range};
 use tokio::time::Instant;
 

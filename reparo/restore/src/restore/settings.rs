@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use binlog_error::Error;
 use binlog_net_changes::MemoryLimits;
 use binlog_range::RangeSettings;
+use binlog_runner::backup_to_load::BackupToLoad;
+use binlog_runner::text_output::Format;
 use binlog_sql_client::Destination;
-use binlog_task::Error;
-use binlog_task::backup_to_load::BackupToLoad;
-use binlog_task::output::text::Format;
 use binlog_types::CommitTs;
 
 /// What to restore, and where to.

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use binlog_catalog::Event;
+use binlog_error::Error;
 use binlog_pump_client::EventBatch;
-use binlog_task::Error;
 use binlog_types::CommitTs;
 
 /// The queue holds each batch until it is durable. So the batch counts against the reader's memory

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use binlog_error::Error;
 use binlog_range::{CheckedRange, RangeFeed};
 use binlog_sink::{RecycleBin, Sink, SinkOptions};
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::Destination;
-use binlog_task::Error;
-use binlog_task::state_tables::own_tables::without_backslashes;
+use binlog_sql_client::literal::without_backslashes;
 use binlog_types::{CommitTs, Range, SchemaVersion};
 
 use super::settings::RestoreSettings;

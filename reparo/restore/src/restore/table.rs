@@ -9,11 +9,11 @@ mod row;
 use std::path::Path;
 use std::time::Duration;
 
+use binlog_error::Error;
 use binlog_fs::FileLock;
 use binlog_snapshot::{LOAD_TABLES, SCHEMA};
 use binlog_sql_client::{Destination, MAX_IDLE_SECONDS, OwnTable, Session, lock_file};
-use binlog_task::Error;
-use binlog_task::state_tables::own_tables::{ACTIONS, LOCK_TIMEOUT_SECONDS, UNDO, lock_server};
+use binlog_state_tables::own_tables::{ACTIONS, LOCK_TIMEOUT_SECONDS, UNDO, lock_server};
 use binlog_types::{ClusterId, CommitTs};
 use tokio::time::{Instant, sleep};
 

@@ -1,9 +1,9 @@
 //! Binlog files of the original drainer, restored as text.
 
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
-use binlog_task::Context;
-use binlog_task::output::text::Format;
-use binlog_task::state_tables::action_log::ActionLog;
+use binlog_runner::Context;
+use binlog_runner::text_output::Format;
+use binlog_state_tables::action_log::ActionLog;
 use binlog_types::{Gap, SourceGap};
 
 use super::run::restore;

@@ -2,9 +2,9 @@
 //! that had no subcommands allowed.
 
 use binlog_catalog::TableFilter;
+use binlog_error::Error;
 use binlog_range::RangeFeed;
 use binlog_sql_client::{Destination, Session};
-use binlog_task::Error;
 use binlog_types::CommitTs;
 
 use super::settings::RestoreSettings;

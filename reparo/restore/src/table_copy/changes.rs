@@ -4,21 +4,23 @@ use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
 use binlog_anomaly::narrowed_columns;
-use binlog_catalog::internals::{DdlKind, Object, Verb};
+use binlog_catalog::ddl::{DdlKind, Object, Verb};
 use binlog_catalog::{
     Ddl, Event, Row, SchemaChange, TableFilter, TableKind, TableRef, Transaction,
 };
+use binlog_error::Error;
+use binlog_hints::flashback;
 use binlog_pump_client::EventBatch;
 use binlog_range::{Bounds, CheckedRange, RangeSettings, Renames, RequiredNames};
+use binlog_render::masks::Masks;
+use binlog_row_changes::guarded_change::{Guard, GuardedChange};
+use binlog_runner::Context;
+use binlog_runner::counts::RowCounts;
+use binlog_runner::read_events::{read_batches, track_doubts};
 use binlog_sink::Doubts;
 use binlog_snapshot::SnapshotReader;
-use binlog_task::hints::flashback;
-use binlog_task::output::masks::Masks;
-use binlog_task::reading::counts::RowCounts;
-use binlog_task::reading::read_events::{read_batches, track_doubts};
-use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, Doubt, DoubtCause, SourceGap, local_time};
-use binlog_undo::{Conflict, Guard, GuardedChange, UndoBuilder, UndoPlan, UndoScope};
+use binlog_undo::{Conflict, UndoBuilder, UndoPlan, UndoScope};
 use tokio::time::Instant;
 
 use super::chunks::{ChangeChunks, in_chunks};

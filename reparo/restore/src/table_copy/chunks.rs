@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use binlog_error::Error;
 use binlog_net_changes::codec::row_size;
-use binlog_task::Error;
-use binlog_task::reading::producer::Producer;
+use binlog_row_changes::guarded_change::GuardedChange;
+use binlog_runner::producer::Producer;
 use binlog_types::CommitTs;
-use binlog_undo::GuardedChange;
 
 /// Check this many rows in one query.
 const ROWS_PER_QUERY: usize = 100;

@@ -19,19 +19,20 @@ mod settings;
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
+use binlog_error::Error;
+use binlog_render::masks::Masks;
+use binlog_runner::Context;
 use binlog_snapshot::{
     CopyTarget, CopyWriter, KeptVersions, RevertedRow, SnapshotReader, SourceTable, TableSize,
     check_schema, copy_names, read_before_drops,
 };
-use binlog_task::output::masks::Masks;
-use binlog_task::state_tables::action_log::ActionLog;
-use binlog_task::{Context, Error};
+use binlog_state_tables::action_log::ActionLog;
 use binlog_types::{ByteSize, CommitTs, Range, local_time};
-use changes::LaterChanges;
 use tokio::time::Instant;
 
 use crate::restore::table::RestoreTable;
+use changes::LaterChanges;
 
 pub use report::{CopiedTable, TableCopy, TableCopyReport};
 pub use settings::TableCopySettings;

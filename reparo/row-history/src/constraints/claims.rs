@@ -6,10 +6,10 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::RangeInclusive;
 
 use binlog_catalog::{Column, Row, Table, flag};
+use binlog_error::{Error, damaged_temporary_file};
 use binlog_net_changes::Sorter;
-use binlog_task::Error;
+use binlog_row_changes::unique_values::unique_values;
 use binlog_types::TableId;
-use binlog_undo::building_blocks::{damaged, unique_values};
 
 use crate::equality::{comparable_values, is_named};
 use crate::facts::Facts;
@@ -200,7 +200,7 @@ impl<'a> Claims<'a> {
     pub(super) fn for_each(&mut self, mut each: impl FnMut(Claim, bool)) -> Result<(), Error> {
         let mut last_value = Vec::new();
         self.sorted.for_each(|key, rest| {
-            let (value, claim) = decode(key, rest).ok_or_else(damaged)?;
+            let (value, claim) = decode(key, rest).ok_or_else(damaged_temporary_file)?;
             each(claim, value != last_value);
             value.clone_into(&mut last_value);
             Ok(())

@@ -11,11 +11,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::Value;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
+use binlog_error::Error;
 use binlog_net_changes::equal_values::key_index;
-use binlog_task::Error;
-use binlog_task::output::masks::Masks;
-use binlog_task::output::row_text::key_text;
+use binlog_render::masks::Masks;
+use binlog_render::row_text::key_text;
 use fixedbitset::FixedBitSet;
 
 use self::claims::{Claims, Tie, unenforced_id};

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use binlog_catalog::{ChangeKind, RowChange, Value};
-use binlog_undo::building_blocks::integer_of;
+use binlog_row_changes::fit::integer_of;
 
 /// Longer strings are not compared with numbers.
 const MAX_NUMBER_BYTES: usize = 80;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use binlog_anomaly::damage::Damage;
 use binlog_anomaly::narrows;
 use binlog_catalog::{Column, Row, TableRef};
-use binlog_task::Error;
+use binlog_error::Error;
 use binlog_types::JobId;
 
 use super::History;

@@ -5,11 +5,11 @@ use std::collections::{BTreeSet, HashMap};
 
 use binlog_anomaly::damage::{Damage, damaged_tables};
 use binlog_anomaly::incidents::is_scratch;
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::{Column, Ddl, SchemaChange, TableFilter, TableRef};
-use binlog_types::Zone;
-use binlog_types::{CommitTs, TableId};
-use binlog_undo::building_blocks::{LostPartitions, successors};
+use binlog_row_changes::partitions::LostPartitions;
+use binlog_row_changes::successors::successors;
+use binlog_types::{CommitTs, TableId, Zone};
 
 use crate::facts::{Facts, PlanSet};
 

@@ -17,14 +17,14 @@ pub(crate) mod spool;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use binlog_catalog::internals::{
-    DDL_UNDO_PREFIX, QualifiedName, REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark,
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::{
+    DDL_UNDO_COPYING, DDL_UNDO_PREFIX, REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark,
 };
 use binlog_catalog::{Chunk, Event, RowChange, SYSTEM_SCHEMAS, TableRef, Transaction};
-use binlog_task::Error;
-use binlog_task::reading::uncertain_tables::UncertainTables;
+use binlog_error::Error;
+use binlog_row_changes::uncertain_tables::UncertainTables;
 use binlog_types::{CommitTs, Doubt, RecordId};
-use binlog_undo_ddl::DDL_UNDO_COPYING;
 
 use self::backfills::Backfills;
 use self::lineage::{Lineages, Split};

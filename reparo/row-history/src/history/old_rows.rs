@@ -4,14 +4,14 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::{QualifiedName, SCRATCH_PREFIX};
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::SCRATCH_PREFIX;
 use binlog_catalog::{Ddl, Row, RowChange, SchemaChange, TableRef};
+use binlog_error::{Error, damaged_temporary_file};
 use binlog_net_changes::Sorter;
 use binlog_net_changes::codec::{put_optional_row, take_optional_row};
-use binlog_task::Error;
+use binlog_row_changes::side_table::SideRow;
 use binlog_types::TableId;
-use binlog_undo::building_blocks::damaged;
-use binlog_undo_ddl::SideRow;
 use bytes::Bytes;
 
 use super::spool::images;
@@ -179,7 +179,8 @@ impl OldRows {
                 key.clone_into(&mut open_key);
                 end_row(open.take())?;
             }
-            let (id, number, event, values) = decode(key, value).ok_or_else(damaged)?;
+            let (id, number, event, values) =
+                decode(key, value).ok_or_else(damaged_temporary_file)?;
             let is_last =
                 |copy: &usize| fillings.get(copy).is_some_and(|one| one.table.table.id == id);
             let Some(copy) = copies[&id].filter(is_last) else { return Ok(()) };

@@ -4,10 +4,10 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{RowChange, TableRef};
 use binlog_net_changes::equal_values::key_index;
-use binlog_undo::building_blocks::Identity;
+use binlog_row_changes::row_keys::Identity;
 use fixedbitset::FixedBitSet;
 
 use super::spool::images;

@@ -1,11 +1,10 @@
 //! Buffers row changes in order, spilling to disk if necessary.
 
 use binlog_catalog::{ChangeKind, Row};
+use binlog_error::{Error, damaged_temporary_file};
 use binlog_net_changes::codec::{put_optional_row, put_u64, take_optional_row, take_u64};
 use binlog_net_changes::{MemoryLimits, Sorter};
-use binlog_task::Error;
 use binlog_types::{CommitTs, RecordId, StartTs};
-use binlog_undo::building_blocks::damaged;
 use bytes::Bytes;
 
 /// The author of a transaction, according to its marker row.
@@ -86,7 +85,10 @@ impl Spool {
         let mut count = 0;
         self.entries.for_each(|_, value| {
             count += 1;
-            each(decode(count - 1, &mut Bytes::copy_from_slice(value)).ok_or_else(damaged)?)
+            each(
+                decode(count - 1, &mut Bytes::copy_from_slice(value))
+                    .ok_or_else(damaged_temporary_file)?,
+            )
         })
     }
 }

@@ -1,13 +1,13 @@
 //! A change of one row, with its role. The changes are sorted by row, and then by time.
 
 use binlog_catalog::Row;
+use binlog_error::{Error, damaged_temporary_file};
 use binlog_net_changes::codec::{
     put_optional_row, put_u8, put_u32, put_u64, take_optional_row, take_u8, take_u32, take_u64,
 };
 use binlog_net_changes::{MemoryLimits, Sorter};
-use binlog_task::Error;
+use binlog_row_changes::split_updates::Link;
 use binlog_types::{CommitTs, RecordId, StartTs};
-use binlog_undo::building_blocks::{Link, damaged};
 use bytes::Bytes;
 
 use crate::facts::PlanSet;
@@ -128,8 +128,8 @@ impl SortedChanges {
     ) -> Result<(), Error> {
         let mut last_row = Vec::new();
         self.entries.for_each(|key, value| {
-            let (row, change) =
-                decode(key, &mut Bytes::copy_from_slice(value)).ok_or_else(damaged)?;
+            let (row, change) = decode(key, &mut Bytes::copy_from_slice(value))
+                .ok_or_else(damaged_temporary_file)?;
             let is_first = row != last_row;
             row.clone_into(&mut last_row);
             each(change, is_first)

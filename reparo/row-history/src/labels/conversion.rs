@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use binlog_anomaly::narrows;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Column, Row, Table, Value};
 use binlog_net_changes::equal_values::{Equality, key_index};
-use binlog_undo::building_blocks::TypeChange;
+use binlog_row_changes::type_change::TypeChange;
 
 use crate::history::lineage::{ColumnNumber, Lineage, Version};
 

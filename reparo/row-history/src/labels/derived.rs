@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::Value;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 
 use super::change::{Change, Role};
 use super::conversion::Replacement;

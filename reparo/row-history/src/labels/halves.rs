@@ -3,8 +3,10 @@
 
 use binlog_catalog::Table;
 use binlog_net_changes::KeyedChange;
+use binlog_row_changes::split_updates::{
+    Candidate, Link, Pairing, SplitUpdates, moves_rows_by_insert,
+};
 use binlog_types::TableId;
-use binlog_undo::building_blocks::{Candidate, Link, Pairing, SplitUpdates, moves_rows_by_insert};
 
 use super::change::{Change, Role};
 

@@ -2,7 +2,7 @@
 //! schemas have none.
 
 use binlog_catalog::TableRef;
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 
 use crate::plan::Reference;
 

@@ -18,11 +18,11 @@ mod sorting;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{ChangeKind, Column};
-use binlog_task::Error;
+use binlog_error::Error;
+use binlog_row_changes::row_keys::Identity;
 use binlog_types::{CommitTs, RecordId};
-use binlog_undo::building_blocks::Identity;
 
 use self::change::{Change, Role, SortedChanges};
 use self::conversion::{Conversion, Replacement, Route};

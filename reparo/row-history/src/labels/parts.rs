@@ -4,12 +4,11 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{ChangeKind, TableRef};
+use binlog_condition::Condition;
+use binlog_error::{Error, damaged_temporary_file};
 use binlog_net_changes::Sorter;
-use binlog_task::Error;
-use binlog_task::selection::condition::Condition;
-use binlog_undo::building_blocks::damaged;
 use fixedbitset::FixedBitSet;
 
 use super::likely_keys::likely_keys;
@@ -191,5 +190,7 @@ fn for_each_end(ends: &mut Sorter, mut each: impl FnMut(End)) -> Result<(), Erro
             begins_value,
         })
     };
-    ends.for_each(|key, numbers| decode(key, numbers).map(&mut each).ok_or_else(damaged))
+    ends.for_each(|key, numbers| {
+        decode(key, numbers).map(&mut each).ok_or_else(damaged_temporary_file)
+    })
 }

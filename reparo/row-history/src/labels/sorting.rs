@@ -1,13 +1,14 @@
 //! Stores a change under the current keys of its rows, together with the effects of later DDLs on
 //! these rows.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Row, Value, flag};
+use binlog_error::Error;
 use binlog_net_changes::KeyedChange;
 use binlog_net_changes::equal_values::key_index;
-use binlog_task::Error;
+use binlog_row_changes::fit::integer_of;
+use binlog_row_changes::row_keys::Identity;
 use binlog_types::{RecordId, local_time};
-use binlog_undo::building_blocks::{Identity, integer_of};
 
 use super::change::{Change, Role, SortedChanges};
 use super::conversion::Conversion;

@@ -1,8 +1,8 @@
 //! Counter arithmetic: applies the delta of a kept change to the target value.
 
 use binlog_catalog::{ColumnType, Value, tp};
+use binlog_row_changes::fit::integer_of;
 use binlog_types::CommitTs;
-use binlog_undo::building_blocks::integer_of;
 use num_bigint::{BigInt, Sign};
 
 /// Whether a number is the Unix time of its commit, within a minute, in any unit from seconds to

@@ -1,7 +1,7 @@
 //! Replays the history of one key.
 
 use binlog_catalog::Row;
-use binlog_undo::building_blocks::Link;
+use binlog_row_changes::split_updates::Link;
 
 use super::actions::Actions;
 use super::life::{Life, Scope};

@@ -2,10 +2,10 @@
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::{Row, Table};
 use binlog_net_changes::codec::put_value;
-use binlog_undo::building_blocks::Link;
+use binlog_row_changes::split_updates::Link;
 
 use super::life::Scope;
 use crate::facts::PlanSet;

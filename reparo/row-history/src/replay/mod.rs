@@ -15,10 +15,11 @@ mod life;
 use std::collections::{BTreeSet, HashSet};
 
 use binlog_catalog::Value;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
+use binlog_error::Error;
 use binlog_net_changes::equal_values::key_index;
-use binlog_task::Error;
-use binlog_undo::building_blocks::{Link, fit_columns};
+use binlog_row_changes::fit::fit_columns;
+use binlog_row_changes::split_updates::Link;
 
 pub(crate) use self::actions::assign;
 use self::keyed::KeyedRow;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA};
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::REPARO_SCHEMA;
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Ddl, Event, Row, RowChange, SchemaChange, TableBuilder,
     TableRef, Transaction, Value,

@@ -8,12 +8,12 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 use binlog_catalog::Event;
+use binlog_error::Error;
+use binlog_render::masks::EventMask;
 use binlog_sink::{SESSION_SQL, SqlDialect, render_ddl_sql, render_dml_sql};
 use binlog_types::{JobId, Range, RecordId, utc};
 
 use crate::context::Context;
-use crate::error::Error;
-use crate::output::masks::EventMask;
 
 /// The output format for events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

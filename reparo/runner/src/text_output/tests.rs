@@ -5,13 +5,13 @@ use std::sync::Arc;
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, Transaction, Value,
 };
+use binlog_error::Error;
+use binlog_render::masks::Masks;
 use binlog_sink::SqlDialect;
 use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 
 use super::{Format, TextWriter};
 use crate::context::Context;
-use crate::error::Error;
-use crate::output::masks::Masks;
 
 #[test]
 fn sql_commits_only_whole_transactions() {

@@ -1,8 +1,7 @@
 //! A user's request, whether it comes from reparo's flags or from a console page.
 //!
 //! `settings` combines a request and a binlog source into the settings of a task, and `tables`
-//! builds its table filter. [`shell_command`](crate::hints::shell::shell_command) formats the same
-//! request as a shell command.
+//! builds its table filter. `binlog_hints` formats the same request as a shell command.
 
 pub mod settings;
 pub mod tables;
@@ -10,15 +9,14 @@ pub mod undo_options;
 
 use std::time::Duration;
 
+use binlog_condition::Condition;
+use binlog_error::Error;
 use binlog_range::BoundsSettings;
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, TransactionId};
 
 use self::tables::TableRequest;
 use self::undo_options::{AppZone, UndoOptions};
-use crate::error::Error;
-use crate::selection::changed_columns::ChangedColumns;
-use crate::selection::condition::Condition;
-use crate::selection::transaction_id::TransactionId;
+use crate::changed_columns::ChangedColumns;
 
 /// The changes that a user selects. The default selects all. A task ignores the fields that do not
 /// apply to it.

@@ -1,12 +1,12 @@
 //! Turns a request into the range that a task reads. Each task's crate makes its own settings from
 //! the request and this range.
 
+use binlog_error::Error;
 use binlog_range::{Bounds, BoundsSettings, RangeSettings, Renames};
+use binlog_types::TransactionId;
 use jiff::tz::TimeZone;
 
 use super::Request;
-use crate::error::Error;
-use crate::selection::transaction_id::TransactionId;
 
 /// The settings that all requests of a program share, such as the source of binlogs.
 #[derive(Clone, Debug)]

@@ -2,9 +2,8 @@
 
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{TableFilter, wildcard_pattern};
+use binlog_error::Error;
 use binlog_range::RequiredNames;
-
-use crate::error::Error;
 
 /// The names of databases and tables, as the user has written them. The default selects all.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +26,7 @@ pub struct TableRequest {
 
 impl TableRequest {
     /// The reverse of [`TableRequest::required_names`].
-    pub(crate) fn of_names(names: &RequiredNames) -> Self {
+    pub fn of_names(names: &RequiredNames) -> Self {
         let quote_table = |name: &String| match name.split_once('.') {
             Some((db, table)) => format!("{}.{}", with_backticks(db), with_backticks(table)),
             None => name.clone(),
@@ -40,7 +39,7 @@ impl TableRequest {
     }
 
     /// The names of `-db` and `-table`, without their backticks.
-    pub(crate) fn required_names(&self) -> RequiredNames {
+    pub fn required_names(&self) -> RequiredNames {
         let unquote = |names: &[String]| -> Vec<String> {
             names.iter().map(|name| without_backticks(name)).collect()
         };

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_anomaly::incidents::{Incident, Verb};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_types::{CommitTs, Range};
 
 use super::evidence::{Circumstances, Class, Finding};

@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use binlog_anomaly::incidents::{Incident, Verb};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 
 use super::classes::Shapes;
 use super::period::{MIN_MARGIN_MILLIS, Period, REACH_MILLIS};

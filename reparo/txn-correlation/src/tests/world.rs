@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use binlog_anomaly::incidents::{Incident, Run};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, RowChange, TableBuilder, TableRef, Transaction, Value,
 };

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_anomaly::incidents::Verb;
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::{Column, Row, Table, TableRef, Value, tp};
 
 const VALUE_BITS: u32 = 40;

@@ -10,7 +10,8 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use binlog_anomaly::incidents::{Effect, Run, Verb, is_scratch};
-use binlog_catalog::internals::{QualifiedName, is_undo_mark};
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::is_undo_mark;
 use binlog_catalog::{ChangeKind, Ddl, RowChange, SchemaChange, TableRef, Transaction};
 use binlog_types::{CommitTs, RecordId};
 

@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::{DDL_UNDO_PREFIX, UndoMark};
+use binlog_catalog::undo_marks::{DDL_UNDO_PREFIX, UndoMark};
 use binlog_catalog::{ChangeKind, Chunk, Event, Transaction};
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
+use binlog_row_changes::side_table::{ROW, RowState, WRITTEN};
 use binlog_sql_client::names::backtick;
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{StartTs, TableId};
 
 use super::key_events::{self, ImageColumns, Key, KeyEvent, Move, Statements};
@@ -15,7 +16,7 @@ use crate::batches::is_refusal;
 use crate::binlogs::{Binlogs, range_of};
 use crate::run::{Run, TableUndo};
 use crate::server::Server;
-use crate::side_table::{MAY_RETURN, ROW, RowState, SideTable, WRITTEN, among};
+use crate::side_table::{MAY_RETURN, SideTable, among};
 
 const KEYS_PER_STATEMENT: usize = 500;
 const EVENTS_PER_COMMIT: usize = 5000;

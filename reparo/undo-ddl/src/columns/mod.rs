@@ -12,7 +12,7 @@ mod values;
 
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{Column, Table};
-use binlog_task::Error;
+use binlog_error::Error;
 
 pub(crate) use self::reshaping::{definition_of, is_only_wider};
 use super::definition::{Definition, uses_column, with_column_names};

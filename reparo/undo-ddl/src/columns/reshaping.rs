@@ -3,8 +3,8 @@
 use binlog_anomaly::narrows;
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Column, ColumnType, Table, tp};
+use binlog_error::Error;
 use binlog_sink::tidb_column_definition;
-use binlog_task::Error;
 
 use crate::definition::{Definition, split_after_type, with_column_names};
 use crate::join::{ColumnPair, is_required};

@@ -8,18 +8,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::Column;
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
+use binlog_row_changes::side_table::{ROW, RowState};
 use binlog_snapshot::SnapshotReader;
 use binlog_sql_client::names::backtick;
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
 
 use super::follow::{Commits, follow, note_as_written, unwritten_sql};
 use crate::batches::{BatchWork, for_each_batch};
 use crate::join::{ColumnPair, Join, zero_value};
 use crate::run::{Run, TableUndo};
 use crate::server::{parse, quoted, text_rows};
-use crate::side_table::{IS_DELETED, MAY_RETURN, ROW, RowState, among, subtract};
+use crate::side_table::{IS_DELETED, MAY_RETURN, among, subtract};
 use crate::zone;
 
 /// After this many lock-first rounds, only rows whose keys keep changing remain.

@@ -6,7 +6,7 @@ pub mod parts;
 
 use binlog_anomaly::damage::json_of;
 use binlog_anomaly::incidents::{PartKind, parts_of};
-use binlog_catalog::internals::TtlRule;
+use binlog_catalog::history::ttl::TtlRule;
 use binlog_catalog::{Column, Table, TableKind, TableRef};
 use binlog_sink::{
     Definer, create_view_or_sequence, partition_clause_with, tidb_column_definition,

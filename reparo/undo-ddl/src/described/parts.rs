@@ -2,7 +2,7 @@
 //! `TableInfo` in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/meta/model/table.go>.
 
 use binlog_anomaly::incidents::{LostPart, PartKind};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{IndexColumn, Table, TableRef};
 use binlog_sql_client::definitions::{ForeignKey, ForeignKeyActions, Reference};
 use binlog_sql_client::literal;

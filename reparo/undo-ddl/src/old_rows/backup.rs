@@ -4,21 +4,22 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::ddl::rename_databases;
-use binlog_catalog::internals::{QualifiedName, SCRATCH_PREFIX, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
+use binlog_catalog::undo_marks::SCRATCH_PREFIX;
 use binlog_catalog::{Database, Ddl, Event, SchemaChange, TableKind};
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
 use binlog_formats::backup::{Backup, BackupKind};
 use binlog_restore::{
     DestinationSettings, RestoreSettings, RestoreTable, Stage as RestoreStage,
     restore_with_original_definitions,
 };
+use binlog_runner::backup_to_load::BackupToLoad;
 use binlog_snapshot::{LoadTable, SelectedBackup, SnapshotReader};
+use binlog_sql_client::literal::without_backslashes;
 use binlog_sql_client::names::backtick;
 use binlog_sql_client::{Destination, definitions};
-use binlog_task::Error;
-use binlog_task::backup_to_load::BackupToLoad;
-use binlog_task::error::undo_ddl::DdlUndoError;
-use binlog_task::state_tables::action_log::ActionLog;
-use binlog_task::state_tables::own_tables::without_backslashes;
+use binlog_state_tables::action_log::ActionLog;
 use binlog_types::{CommitTs, Range, local_time};
 
 use super::creation::{self, Creation};

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Database, Ddl, Event, SchemaChange, TableRef};
+use binlog_error::Error;
 use binlog_range::{CheckedRange, Source};
-use binlog_task::Error;
-use binlog_task::state_tables::own_tables::{UNDO, mark_statement};
+use binlog_state_tables::own_tables::{UNDO, mark_statement};
 use binlog_types::{CommitTs, Range, TableId};
 
 use super::last_writes::settings_of;

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use binlog_catalog::ddl::with_exact_strings;
 use binlog_catalog::{Column, ColumnType, Row, SchemaChange, Table, TableKind, TableRef, Value};
 use binlog_cli::Progress;
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
 use binlog_net_changes::codec::row_size;
+use binlog_row_changes::side_table::ROW;
 use binlog_sink::bulk::insert_rows;
 use binlog_snapshot::SnapshotReader;
 use binlog_sql_client::names::backtick;
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::CommitTs;
 
 use crate::definition::{Definition, split_after_type};
 use crate::journal::Stage;
 use crate::placement;
 use crate::run::{Run, TableUndo};
-use crate::side_table::ROW;
 
 const BATCH_BYTES: usize = 512 << 10;
 

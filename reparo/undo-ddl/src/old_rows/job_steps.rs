@@ -3,8 +3,8 @@
 use binlog_anomaly::damage::Damage;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{ChangeKind, Column, Ddl, Event, Row, RowChange, Transaction};
+use binlog_error::Error;
 use binlog_range::{CheckedRange, RangeFeed};
-use binlog_task::Error;
 use binlog_types::{ClusterId, CommitTs, Range, SchemaVersion};
 
 use super::replay::{new_image, old_image, value_of};

@@ -9,10 +9,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use binlog_anomaly::damage::Damage;
-use binlog_catalog::internals::{Partitioning, QualifiedName};
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::row::Partitioning;
 use binlog_catalog::{Event, Row, Transaction};
+use binlog_error::Error;
 use binlog_range::{CheckedRange, RangeFeed, RangeSettings};
-use binlog_task::Error;
 use binlog_types::{CommitTs, Range, SchemaVersion, TableId, Ts};
 
 use super::job_steps::{Effect, JobSteps, changes_of};

@@ -20,11 +20,11 @@ use std::sync::Arc;
 use binlog_anomaly::damage::Damage;
 use binlog_catalog::{Row, TableRef};
 use binlog_cli::Progress;
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
 use binlog_range::CheckedRange;
 use binlog_snapshot::SnapshotReader;
 use binlog_sql_client::names::backtick;
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{CommitTs, Range, local_time};
 
 use self::backup::BackupSource;

@@ -1,17 +1,18 @@
 //! Replays row changes into a side table.
 
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Transaction, Value};
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
+use binlog_row_changes::side_table::{ROW, RowState, WRITTEN};
 use binlog_sink::row_sql::{Layout, json_condition, json_value};
 use binlog_sql_client::literal::push_literal;
 use binlog_sql_client::names::backtick;
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{CommitTs, StartTs};
 
 use crate::columns::why_values_stay;
 use crate::run::TableUndo;
 use crate::server::Server;
-use crate::side_table::{ROW, RowState, WRITTEN, among};
+use crate::side_table::among;
 
 pub(super) fn old_image(change: &RowChange) -> Option<&Row> {
     match &change.kind {

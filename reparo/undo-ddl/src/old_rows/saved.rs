@@ -3,13 +3,13 @@
 
 use std::collections::HashMap;
 
-use binlog_catalog::internals::StoredRows;
+use binlog_catalog::row::StoredRows;
 use binlog_catalog::{ChangeKind, Column, Row};
 use binlog_cli::Progress;
+use binlog_error::Error;
 use binlog_range::CheckedRange;
 use binlog_range::saved::{FoundCopy, SavedCopies};
 use binlog_saved_copies::{State, rows_of};
-use binlog_task::Error;
 use binlog_types::{CommitTs, Range, TableId};
 
 use super::fill::{self, SideWriter, inexact};

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use binlog_anomaly::damage::partitions_of;
 use binlog_anomaly::narrows;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Column, TableRef};
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
 use binlog_range::CheckedRange;
 use binlog_snapshot::{SnapshotReader, read_before_drops, shows_column};
 use binlog_sql_client::{Grants, definitions};
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{CommitTs, JobId, Range, Ts};
 
 use super::job_steps::JobSteps;

@@ -3,11 +3,10 @@
 use std::fmt;
 
 use binlog_anomaly::damage::json_of;
-use binlog_catalog::internals::QualifiedName;
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Column, TableKind, flag, tp};
-use binlog_task::Error;
+use binlog_error::Error;
 
 use crate::definition::Definition;
 use crate::run::{Run, TableUndo};

@@ -1,10 +1,10 @@
 //! Reports the rows whose foreign keys reference a reused ID or a missing row.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
+use binlog_error::Error;
+use binlog_hints::flashback::full_name;
 use binlog_sql_client::definitions::{self, ForeignKey, Reference};
 use binlog_sql_client::names::{backtick, mysql_table};
-use binlog_task::Error;
-use binlog_task::hints::flashback::full_name;
 
 use crate::run::{Run, TableUndo};
 

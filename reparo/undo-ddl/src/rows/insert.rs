@@ -1,18 +1,19 @@
 //! Moves rows from the side table into the live table, without ever modifying an existing row.
 
 use binlog_anomaly::damage::Damage;
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Column, Table};
+use binlog_error::Error;
+use binlog_error::undo_ddl::DdlUndoError;
+use binlog_row_changes::side_table::RowState;
 use binlog_sql_client::names::backtick;
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
 
 use super::counters::id_counter_of;
 use crate::batches::{BatchWork, for_each_batch};
 use crate::join::{ColumnPair, Join, is_required, zero_value};
 use crate::run::{Run, TableUndo};
 use crate::server::quoted;
-use crate::side_table::{MAY_RETURN, RowState, among, subtract};
+use crate::side_table::{MAY_RETURN, among, subtract};
 use crate::zone;
 
 const ROWS_PER_MARK: usize = 2000;

@@ -11,8 +11,8 @@ mod objects;
 mod partitions;
 
 use binlog_anomaly::damage::Damage;
+use binlog_error::Error;
 use binlog_sql_client::names::backtick;
-use binlog_task::Error;
 
 use super::journal::Stage;
 use super::run::{Run, TableUndo};

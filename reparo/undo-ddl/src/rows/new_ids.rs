@@ -1,19 +1,20 @@
 //! Assigns a new ID to an old row whose original ID the table's counter has given to a newer row.
 
-use crate::journal::NEW_IDS;
 use binlog_catalog::Table;
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
+use binlog_error::Error;
+use binlog_row_changes::side_table::RowState;
 use binlog_sql_client::names::{backtick, mysql_table};
 use binlog_sql_client::{definitions, literal};
-use binlog_task::Error;
 
 use super::counters::id_counter_of;
 use super::insert::insert_statement;
 use crate::batches::{BatchWork, for_each_batch};
 use crate::join::ColumnPair;
+use crate::journal::NEW_IDS;
 use crate::run::{Run, TableUndo};
 use crate::server::{failed, quoted};
-use crate::side_table::{RowState, among};
+use crate::side_table::among;
 use crate::zone;
 
 struct InsertWithoutId {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use binlog_catalog::internals::{SqlName as _, marker};
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{backtick, tokens};
+use binlog_catalog::undo_marks::marker;
 use binlog_catalog::{Database, SchemaChange, TableKind};
+use binlog_error::Error;
 use binlog_snapshot::{dead_foreign_key_note, make_executable};
-use binlog_task::Error;
 
 use super::counters;
 use crate::definition::Definition;

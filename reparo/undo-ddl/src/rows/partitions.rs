@@ -2,10 +2,10 @@
 
 use binlog_anomaly::damage::{Damage, json_of, partitions_of};
 use binlog_catalog::Table;
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
+use binlog_error::Error;
 use binlog_sql_client::definitions;
 use binlog_sql_client::names::backtick;
-use binlog_task::Error;
 use serde_json::Value as Json;
 
 use crate::definition::Definition;

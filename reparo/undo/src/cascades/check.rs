@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use binlog_catalog::internals::{Cascade, QualifiedName, is_undo_mark, reachable_cascades};
+use binlog_catalog::cascades::{Cascade, reachable_cascades};
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::is_undo_mark;
 use binlog_catalog::{ChangeKind, RowChange, Transaction};
 use binlog_types::RecordId;
 

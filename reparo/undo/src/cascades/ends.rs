@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 
-use binlog_catalog::internals::{Cascade, QualifiedName, SqlName as _};
+use binlog_catalog::cascades::Cascade;
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::{ChangeKind, Row, Table, TableRef, Value};
 use binlog_net_changes::equal_values::Equality;
 use binlog_types::CommitTs;

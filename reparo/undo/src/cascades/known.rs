@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::{
-    Cascade, QualifiedName, SqlName as _, reachable_cascades, related_tables,
-};
+use binlog_catalog::cascades::{Cascade, reachable_cascades, related_tables};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
+use binlog_error::Error;
+use binlog_hints::flashback::full_name;
 use binlog_range::CheckedRange;
-use binlog_task::Error;
-use binlog_task::hints::flashback::full_name;
 use binlog_types::{CommitTs, Range};
 
 /// The foreign keys with CASCADE or SET NULL in a range.

@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::QualifiedName;
-use binlog_task::hints::flashback::full_name;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::RecordId;
+use binlog_catalog::names::QualifiedName;
+use binlog_hints::flashback::full_name;
+use binlog_types::{RecordId, TransactionId};
 
 use super::links::Certainty;
 

@@ -1,6 +1,8 @@
 //! Which unselected changes count as the work of a cascade.
 
-use binlog_catalog::internals::{Cascade, QualifiedName, REPARO_SCHEMA};
+use binlog_catalog::cascades::Cascade;
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::REPARO_SCHEMA;
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Row, RowChange, TableBuilder, TableFilter, TableRef,
     Transaction, Value,

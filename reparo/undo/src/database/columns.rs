@@ -1,10 +1,10 @@
 //! Compares the columns in the database with the columns in the binlogs.
 
 use binlog_catalog::TableRef;
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
+use binlog_error::Error;
+use binlog_error::undo::UndoError;
 use binlog_sql_client::Session;
-use binlog_task::Error;
-use binlog_task::error::undo::UndoError;
 
 /// Fails if one of `tables` has writable columns that are missing from the binlogs. The undo
 /// deletes and reinserts rows of these tables, which would lose the values of such columns.

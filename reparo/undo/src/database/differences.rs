@@ -1,8 +1,8 @@
 //! Queries the database for rows that differ from their expected or desired state.
 
+use binlog_error::Error;
+use binlog_error::undo::UndoError;
 use binlog_sql_client::Session;
-use binlog_task::Error;
-use binlog_task::error::undo::UndoError;
 
 use crate::sql::guarded_group::{GuardedGroup, RowState};
 use crate::sql::write_zone::WriteZone;

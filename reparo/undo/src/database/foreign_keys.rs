@@ -3,11 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
+use binlog_runner::counts::RowCounts;
 use binlog_sql_client::Session;
 use binlog_sql_client::definitions::{self, ForeignKey};
-
-use binlog_task::reading::counts::RowCounts;
 
 use crate::report::UndoReport;
 
@@ -48,7 +47,7 @@ fn note(foreign_key: &ForeignKey, tables: &BTreeMap<String, RowCounts>) -> Optio
 
 #[cfg(test)]
 mod tests {
-    use binlog_catalog::internals::QualifiedName;
+    use binlog_catalog::names::QualifiedName;
 
     use super::*;
 

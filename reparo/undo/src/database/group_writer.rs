@@ -6,9 +6,10 @@
 
 use std::collections::HashSet;
 
+use binlog_error::Error;
+use binlog_row_changes::guarded_change::Phase;
 use binlog_sink::Fingerprints;
 use binlog_sql_client::Session;
-use binlog_task::Error;
 use binlog_types::TableId;
 
 use super::differences::{
@@ -16,7 +17,6 @@ use super::differences::{
 };
 use super::obstacles::{FailedChange, Obstacle};
 use super::row_ids::RowIds;
-use crate::sql::guarded_change::Phase;
 use crate::sql::guarded_group::{GuardedGroup, RowState};
 use crate::sql::write_zone::WriteZone;
 

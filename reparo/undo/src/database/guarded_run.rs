@@ -4,10 +4,11 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use binlog_error::Error;
+use binlog_hints::common_flags::CommonFlags;
 use binlog_range::RangeSettings;
+use binlog_runner::Context;
 use binlog_sql_client::Destination;
-use binlog_task::hints::common_flags::CommonFlags;
-use binlog_task::{Context, Error};
 use parking_lot::Mutex;
 
 use super::columns::check_columns;

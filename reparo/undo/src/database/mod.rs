@@ -28,11 +28,12 @@ mod unit_writer;
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use binlog_error::Error;
+use binlog_error::undo::UndoError;
 use binlog_range::RangeSettings;
+use binlog_runner::Context;
+use binlog_runner::source_cluster::is_source;
 use binlog_sql_client::{Destination, Session};
-use binlog_task::error::undo::UndoError;
-use binlog_task::source_cluster::is_source;
-use binlog_task::{Context, Error};
 use binlog_types::{ClusterId, CommitTs, TlsConfig};
 use parking_lot::Mutex;
 

@@ -2,10 +2,10 @@
 
 use std::collections::{HashMap, HashSet};
 
+use binlog_error::Error;
+use binlog_error::undo::UndoError;
+use binlog_render::masks::Masks;
 use binlog_sql_client::{Session, shorten_sql};
-use binlog_task::Error;
-use binlog_task::error::undo::UndoError;
-use binlog_task::output::masks::Masks;
 
 use super::differences::{ReadMode, rows_not_in};
 use crate::planning::parts::Part;

@@ -5,9 +5,10 @@ use std::collections::HashMap;
 
 use binlog_catalog::{Index, Row};
 use binlog_cli::Progress;
+use binlog_error::Error;
+use binlog_row_changes::guarded_change::Phase;
 use binlog_sink::row_counts;
 use binlog_sql_client::Session;
-use binlog_task::Error;
 
 use super::differences::{ReadMode, are_in, count, failed, packets, zones};
 use super::group_writer::{changed_rows, rows_without_zone};
@@ -20,7 +21,6 @@ use crate::planning::parts::{Content, Part, SplitOptions};
 use crate::planning::rows::change_size;
 use crate::planning::schedule::{Label, Step, StepKind};
 use crate::report::UndoReport;
-use crate::sql::guarded_change::Phase;
 use crate::sql::guarded_group::{GuardedGroup, GuardedGroups, RowState};
 
 #[derive(Debug, Default)]

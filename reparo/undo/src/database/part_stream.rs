@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use binlog_task::reading::producer::Producer;
+use binlog_row_changes::guarded_change::Phase;
+use binlog_runner::producer::Producer;
 use parking_lot::Mutex;
 
 use crate::planning::parts::{Part, SplitOptions, for_each_part};
 use crate::planning::plan::UndoPlan;
-use crate::sql::guarded_change::Phase;
 use crate::sql::guarded_group::RowState;
 
 /// One thread at a time reads the plan.

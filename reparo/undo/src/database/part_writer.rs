@@ -6,8 +6,9 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use binlog_cli::Progress;
-use binlog_task::error::undo::UndoError;
-use binlog_task::{Context, Error};
+use binlog_error::Error;
+use binlog_error::undo::UndoError;
+use binlog_runner::Context;
 use binlog_types::{Backoff, TableId};
 use tokio::time::{Instant, sleep, sleep_until};
 

@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 
 use binlog_cli::Progress;
-use binlog_task::Error;
-use binlog_task::error::undo::UndoError;
+use binlog_error::Error;
+use binlog_error::undo::UndoError;
 use binlog_types::{CommitTs, Ts, local_time};
 
 /// An undo in a database, and its progress.

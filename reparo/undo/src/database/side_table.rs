@@ -12,15 +12,15 @@
 
 use std::ops::Range;
 
+use binlog_error::Error;
+use binlog_row_changes::guarded_change::{Guard, GuardedChange, Phase};
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::{OwnTable, Session};
-use binlog_task::Error;
 
 use super::differences::{ReadMode, failed, fetch_numbers};
 use super::obstacles::{Exclusions, Obstacle};
 use crate::planning::parts::{Part, Piece};
 use crate::planning::schedule::Label;
-use crate::sql::guarded_change::{Guard, GuardedChange, Phase};
 use crate::sql::guarded_group::GuardedGroups;
 
 /// The rows that an undo has removed or left while a unit spanned transactions. The suffix of the

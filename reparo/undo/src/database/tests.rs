@@ -16,17 +16,17 @@ use binlog_catalog::{
 };
 use binlog_net_changes::{MemoryLimits, NetChange};
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
+use binlog_row_changes::guarded_change::GuardedChange;
+use binlog_runner::Context;
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::Session;
-use binlog_task::Context;
-use binlog_task::state_tables::own_tables::UNDO;
+use binlog_state_tables::own_tables::UNDO;
 use binlog_testkit::{Comparison, Mariadb, SqlServer, assert_same, fixtures};
 use binlog_types::{SchemaVersion, TableId};
 use tokio::time::sleep;
 
 use super::*;
 use crate::UndoScope;
-use crate::sql::guarded_change::GuardedChange;
 use crate::tests::{common, destination, events, fill, mark, scope, undo_of};
 
 const ROWS_PER_PART: usize = 50;

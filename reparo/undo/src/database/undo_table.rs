@@ -8,11 +8,11 @@
 
 use std::time::Duration;
 
+use binlog_error::Error;
+use binlog_error::undo::UndoError;
 use binlog_sink::BEGIN_SQL;
 use binlog_sql_client::{Destination, Session, literal};
-use binlog_task::Error;
-use binlog_task::error::undo::UndoError;
-use binlog_task::state_tables::own_tables::{LOCK_TIMEOUT_SECONDS, UNDO, lock_server};
+use binlog_state_tables::own_tables::{LOCK_TIMEOUT_SECONDS, UNDO, lock_server};
 use binlog_types::CommitTs;
 use tokio::time::timeout;
 

@@ -4,7 +4,7 @@
 //! Instead, the writer locks and checks all rows of a unit before it changes the first one. If a
 //! statement still fails, the unit is excluded and the transaction is retried.
 
-use binlog_task::Error;
+use binlog_error::Error;
 
 use super::differences::{ReadMode, packets};
 use super::group_writer::{GroupWriter, WriteOutcome, changed_rows};

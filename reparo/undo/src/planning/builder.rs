@@ -1,11 +1,14 @@
 //! Collects the changes of a range, and what happened to the same rows afterwards.
 
 use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, Transaction};
+use binlog_error::Error;
+use binlog_hints::loss::Loss;
 use binlog_net_changes::{ChangeLabel, MemoryLimits, NetChangeBuilder, RowHistories};
-use binlog_task::Error;
-use binlog_task::hints::loss::Loss;
-use binlog_task::output::masks::Masks;
-use binlog_task::reading::uncertain_tables::UncertainTables;
+use binlog_render::masks::Masks;
+use binlog_row_changes::split_updates::{
+    Candidate, LATER_MOVE, Pairing, SplitUpdates, moves_rows_by_insert,
+};
+use binlog_row_changes::uncertain_tables::UncertainTables;
 use binlog_types::{CommitTs, Doubt, RecordId, StartTs};
 
 use super::changed_rows::{ChangedRows, SortedRows, StreamContext};
@@ -14,7 +17,6 @@ use super::named_transactions::NamedTransactions;
 use super::plan::UndoPlan;
 use super::rules::{PlanVersion, Rules};
 use super::selector::{Selector, UndoScope, record_of};
-use super::split_updates::{Candidate, LATER_MOVE, Pairing, SplitUpdates, moves_rows_by_insert};
 use super::tables::FollowedTables;
 use super::taken_values::{may_need_value, may_take_value};
 use super::wanted_rows::WantedRows;
@@ -198,7 +200,7 @@ impl UndoBuilder {
                 && tables.is_empty()
                 && self.selector.filter.needs_database(&database.name)
             {
-                let table = binlog_task::hints::flashback::full_name(&database.name, "*");
+                let table = binlog_hints::flashback::full_name(&database.name, "*");
                 let cause = "was dropped with its database";
                 self.report.losses.push(Loss { table, cause, commit_ts: ddl.commit_ts });
             }

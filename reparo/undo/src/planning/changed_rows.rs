@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use binlog_error::Error;
 use binlog_net_changes::{HistoryEntry, NetChange, NetChanges, RowHistories, TableVersions};
-use binlog_task::Error;
-use binlog_task::output::masks::Masks;
+use binlog_render::masks::Masks;
+use binlog_row_changes::split_updates::{Link, SplitUpdates};
 use binlog_types::RecordId;
 
 use super::history::{Effect, Role, RowHistory};
 use super::rows::{self, Action};
 use super::rules::Rules;
-use super::split_updates::{Link, SplitUpdates};
 use super::tables::FollowedTables;
 
 #[derive(Debug)]

@@ -3,23 +3,20 @@
 //! Comparing only the first and the last definition is not enough, because a column gets a new ID
 //! when a DDL rewrites its values, and a new column may reuse the name of a dropped one.
 
-pub(crate) mod partitions;
 pub(crate) mod returned;
-pub(crate) mod successors;
-pub(crate) mod type_change;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::{new_column_ids, undone_job};
+use binlog_catalog::column_pairs::new_column_ids;
+use binlog_catalog::undo_marks::undone_job;
 use binlog_catalog::{Column, Ddl, Projection, Row, Table};
 use binlog_net_changes::equal_values::Equality;
+use binlog_row_changes::partitions::LostPartitions;
+use binlog_row_changes::successors::successors;
+use binlog_row_changes::type_change::TypeChange;
 use binlog_types::JobId;
-
-use self::partitions::LostPartitions;
-use self::successors::successors;
-use self::type_change::TypeChange;
 
 /// One effect of a DDL on the table's rows.
 #[derive(Debug)]

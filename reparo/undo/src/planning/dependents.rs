@@ -12,11 +12,12 @@ mod values;
 use std::collections::{BTreeSet, HashMap};
 use std::mem::take;
 
-use binlog_catalog::internals::new_column_ids;
+use binlog_catalog::column_pairs::new_column_ids;
 use binlog_catalog::{Column, Ddl, Event, Row, RowChange, SchemaChange, Table, Transaction};
+use binlog_error::Error;
+use binlog_error::undo::UndoError;
 use binlog_net_changes::TableVersions;
-use binlog_task::Error;
-use binlog_task::error::undo::UndoError;
+use binlog_row_changes::row_keys::RowKeys;
 use binlog_types::{ByteSize, RecordId, TableId};
 
 use self::net_effects::NetEffects;
@@ -24,7 +25,6 @@ use self::values::{Columns, Values, Write};
 use super::conversions::returned::DdlUndoChunks;
 use super::history::{Role, changed_columns};
 use super::selector::{Selector, is_users, record_of};
-use super::tables::row_keys::RowKeys;
 
 /// The transaction whose chunks are currently being read.
 #[derive(Debug, Default)]

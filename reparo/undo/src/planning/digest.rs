@@ -10,11 +10,12 @@
 //! A new undo uses version 3. An interrupted one keeps its version.
 
 use binlog_net_changes::codec::put_row;
+use binlog_row_changes::guarded_change::GuardedChange;
 use sha2::{Digest as _, Sha256};
 
 use super::rules::PlanVersion;
 use super::schedule::Placement;
-use crate::sql::guarded_change::{GuardedChange, digest_v1_text};
+use crate::sql::digest_v1::digest_v1_text;
 
 /// The length of the column that stores a digest.
 const LENGTH: usize = 64;

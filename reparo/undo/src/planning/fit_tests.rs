@@ -1,10 +1,10 @@
 //! Values of all types pass through an ALTER, and are then checked against their column.
 
 use binlog_catalog::{ColumnType as Type, Row, flag, tp};
+use binlog_row_changes::guarded_change::{Guard, GuardedChange};
 
 use crate::planning::tables::FollowedTables;
 use crate::planning::tables::tests::{Stream, keyed};
-use crate::sql::guarded_change::{Guard, GuardedChange};
 
 const NO_FIT: &str = "d.t: an earlier value no longer fits column b";
 

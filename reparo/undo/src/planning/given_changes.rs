@@ -1,19 +1,20 @@
 //! Builds a plan from row changes that were computed elsewhere, by grouping them into units and
 //! ordering them.
 
+use binlog_error::Error;
 use binlog_net_changes::MemoryLimits;
-use binlog_task::request::undo_options::UndoOptions;
-use binlog_task::{Context, Error};
+use binlog_row_changes::guarded_change::{GuardedChange, Phase};
+use binlog_row_changes::split_updates::Link;
+use binlog_runner::Context;
+use binlog_selection::request::undo_options::UndoOptions;
 use binlog_types::CommitTs;
 
 use super::builder::UndoBuilder;
 use super::plan::UndoPlan;
 use super::schedule::Origin;
 use super::selector::UndoScope;
-use super::split_updates::Link;
 use super::units::{Edges, Units};
 use crate::report::Conflict;
-use crate::sql::guarded_change::{GuardedChange, Phase};
 
 /// The change of one row.
 #[derive(Debug)]

@@ -2,13 +2,13 @@
 
 use binlog_catalog::{Column, Row, Table, Value};
 use binlog_net_changes::{HistoryEntry, Image, NetChange, TableVersions};
+use binlog_row_changes::guarded_change::Guard;
+use binlog_row_changes::split_updates::LATER_MOVE;
 use binlog_types::{RecordId, TableId};
 
 use super::rules::Rules;
-use super::split_updates::LATER_MOVE;
 use super::tables::FollowedTables;
 use crate::report::MAX_LINES;
-use crate::sql::guarded_change::Guard;
 
 /// The role of a change in the undo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

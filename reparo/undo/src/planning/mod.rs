@@ -3,9 +3,8 @@
 //! The changes may not fit in memory, so they are sorted externally. The plan is deterministic,
 //! which lets an interrupted undo recompute it and resume.
 //!
-//! 1. `builder` consumes the stream. `selector` and `dependents` select the changes,
-//!    `split_updates` records which of them belong together, and `tables` tracks later DDLs.
-//!    `wanted_rows` tells the reader which later changes are needed.
+//! 1. `builder` consumes the stream. `selector` and `dependents` select the changes, and `tables`
+//!    tracks later DDLs. `wanted_rows` tells the reader which later changes are needed.
 //! 2. `changed_rows` sorts the changes by row. `history` summarizes each row, and `rows` chooses
 //!    its action.
 //! 3. `units` groups dependent rows, and skips the units that cannot be undone completely.
@@ -20,7 +19,8 @@ mod changed_rows;
 pub(super) mod conversions;
 pub(super) mod dependents;
 pub(super) mod digest;
-pub(super) mod fit;
+#[cfg(test)]
+mod fit_tests;
 pub(super) mod given_changes;
 pub(super) mod history;
 mod named_transactions;
@@ -29,16 +29,17 @@ pub(super) mod parts;
 pub(super) mod plan;
 mod plan_size;
 mod released;
+mod released_unique_values;
 pub(super) mod rows;
 pub(super) mod rules;
 pub(super) mod schedule;
 pub(super) mod selector;
-pub(super) mod split_updates;
 pub(super) mod tables;
 mod taken_values;
 #[cfg(test)]
 mod uncertain_tables_tests;
-pub(super) mod unique_values;
+#[cfg(test)]
+mod unique_values_tests;
 mod units;
 mod wanted_rows;
 

@@ -6,9 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use binlog_task::error::undo::UndoError;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::RecordId;
+use binlog_error::undo::UndoError;
+use binlog_types::{RecordId, TransactionId};
 
 #[derive(Debug)]
 pub(crate) struct NamedTransactions {

@@ -3,8 +3,8 @@
 
 use std::ops::Range;
 
+use binlog_error::Error;
 use binlog_sql_client::DbKind;
-use binlog_task::Error;
 
 use super::rows::{change_size, split_copies};
 use super::rules::PlanVersion;

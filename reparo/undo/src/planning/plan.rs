@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::{Row, TableRef};
+use binlog_error::Error;
+use binlog_hints::loss::ttl_warning;
 use binlog_net_changes::{MemoryLimits, NetChange};
+use binlog_row_changes::guarded_change::{GuardedChange, Phase};
+use binlog_selection::request::undo_options::AppZone;
 use binlog_sink::zoned_columns;
-use binlog_task::Error;
-use binlog_task::hints::loss::ttl_warning;
-use binlog_task::request::undo_options::AppZone;
 use binlog_types::TableId;
 
 use super::changed_rows::{ChangedRows, DecidedRow};
 use super::digest::PlanDigest;
-
 use super::plan_size::PlanSize;
 use super::released::Exchanges;
 use super::rows::{Action, can_reinsert, halves};
@@ -20,7 +20,6 @@ use super::rules::{PlanVersion, Rules};
 use super::schedule::{Placement, Schedule};
 use super::units::{SkipReason, Units};
 use crate::report::{Conflict, UndoReport};
-use crate::sql::guarded_change::{GuardedChange, Phase};
 use crate::sql::write_zone::WriteZone;
 
 /// What an undo would do, row by row.

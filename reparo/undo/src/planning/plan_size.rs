@@ -1,9 +1,9 @@
 //! The size of an undo.
 
+use binlog_row_changes::guarded_change::{GuardedChange, Phase};
 use binlog_types::ByteSize;
 
 use super::rows::change_size;
-use crate::sql::guarded_change::{GuardedChange, Phase};
 
 /// Warn above this many changes in one transaction.
 const LARGE_CHANGES: u64 = 1_000_000;

@@ -6,13 +6,13 @@
 
 use std::collections::HashSet;
 
-use binlog_task::Error;
+use binlog_error::Error;
+use binlog_row_changes::guarded_change::{GuardedChange, Phase};
 
 use super::changed_rows::ChangedRows;
 use super::rows::{Action, can_reinsert};
 use super::schedule::{IndexSet, Placement};
-use super::unique_values::released_unique_value_changes;
-use crate::sql::guarded_change::{GuardedChange, Phase};
+use crate::planning::released_unique_values::released_unique_value_changes;
 
 #[derive(Debug, Default)]
 pub(super) struct Exchanges {

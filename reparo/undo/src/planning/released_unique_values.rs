@@ -5,9 +5,8 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_catalog::{Index, Row, Table, Value};
 use binlog_net_changes::codec::put_value;
-
-use super::value_change::UniqueValueChange;
-use crate::sql::guarded_change::GuardedChange;
+use binlog_row_changes::guarded_change::GuardedChange;
+use binlog_row_changes::unique_values::UniqueValueChange;
 
 /// Returns the old and the new value for each unique index that `change` affects. Skips the row's
 /// key, which never changes. Also skips indexes on generated columns, whose values are not in the
@@ -98,7 +97,7 @@ mod tests {
                 expected,
                 wanted,
                 copies: 1,
-                guard: crate::sql::guarded_change::Guard::Row,
+                guard: binlog_row_changes::guarded_change::Guard::Row,
             })
         };
         let [change] = changes(&table, row("x", None), row("y", None))[..] else {

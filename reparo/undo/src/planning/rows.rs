@@ -1,21 +1,21 @@
 //! Decides how to undo the changes of one row.
 
 use binlog_catalog::{Column, Row, Table, TableRef, Value};
+use binlog_error::Error;
 use binlog_net_changes::codec::row_size;
 use binlog_net_changes::{Image, NetChange, TableVersions};
+use binlog_render::masks::Masks;
+use binlog_render::row_text::key_text;
+use binlog_row_changes::guarded_change::{Guard, GuardedChange};
 use binlog_sink::row_sql::{Layout, changes_only_json_types};
 use binlog_sink::{refresh_zoned_values, zoned_columns};
 use binlog_sql_client::DbKind;
-use binlog_task::Error;
-use binlog_task::output::masks::Masks;
-use binlog_task::output::row_text::key_text;
 use binlog_types::{RecordId, local_time};
 
 use super::history::{ColumnHistory, RowHistory, has_values};
 use super::rules::Rules;
 use super::tables::FollowedTables;
 use crate::report::{Conflict, MOVED};
-use crate::sql::guarded_change::{Guard, GuardedChange};
 
 #[derive(Debug)]
 pub(super) enum Action {

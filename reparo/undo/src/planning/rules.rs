@@ -1,6 +1,6 @@
 //! The options that, together with a row's history, determine its action.
 
-use binlog_task::request::undo_options::UndoOptions;
+use binlog_selection::request::undo_options::UndoOptions;
 
 /// The versions of the planner. An interrupted undo stores only the number of completed steps, so
 /// it must resume with the planner that started it.

@@ -2,18 +2,17 @@
 //! the number of finished steps is enough to resume.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use binlog_catalog::TableRef;
+use binlog_error::{Error, damaged_temporary_file};
 use binlog_net_changes::codec::{put_optional_row, take_optional_row};
 use binlog_net_changes::{MemoryLimits, NetChange, Sorter};
-use binlog_task::Error;
+use binlog_row_changes::guarded_change::{Guard, GuardedChange, Phase};
 use binlog_types::{CommitTs, TableId};
 use bytes::{Buf as _, BufMut as _, Bytes};
 
 use super::rows::halves;
 use super::rules::PlanVersion;
-use crate::sql::guarded_change::{Guard, GuardedChange, Phase};
 use crate::sql::write_zone::WriteZone;
 
 /// The stages of an undo, in execution order. Units are independent of each other, so the order
@@ -255,7 +254,7 @@ impl Schedule {
     ) -> Result<(), Error> {
         let mut position = 0;
         self.steps.for_each(|key, value| {
-            let mut step = decode(key, value, &self.tables).ok_or_else(damaged)?;
+            let mut step = decode(key, value, &self.tables).ok_or_else(damaged_temporary_file)?;
             step.label.position = position;
             position += step.count(self.planner);
             each(step)
@@ -300,12 +299,6 @@ fn decode(mut key: &[u8], value: &[u8], tables: &BTreeMap<TableId, TableRef>) ->
 
 fn take_variant<T: Copy>(input: &mut impl bytes::Buf, variants: &[T]) -> Option<T> {
     variants.get(usize::from(input.try_get_u8().ok()?)).copied()
-}
-
-/// The error for an entry of a temporary file that cannot be decoded.
-pub fn damaged() -> Error {
-    let source = io::Error::new(io::ErrorKind::InvalidData, "another program changed it");
-    Error::Output { path: "a temporary file".to_owned(), source }
 }
 
 #[cfg(test)]

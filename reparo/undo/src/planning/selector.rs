@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::UndoMark;
+use binlog_catalog::undo_marks::UndoMark;
 use binlog_catalog::{Ddl, RowChange, SYSTEM_SCHEMAS, TableFilter, Transaction};
-use binlog_task::Error;
-use binlog_task::selection::change_filter::ChangeFilter;
-use binlog_task::selection::condition::Condition;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::{CommitTs, Range, RecordId, StartTs};
+use binlog_condition::Condition;
+use binlog_error::Error;
+use binlog_selection::change_filter::ChangeFilter;
+use binlog_types::{CommitTs, Range, RecordId, StartTs, TransactionId};
 
 use super::history::Role;
 

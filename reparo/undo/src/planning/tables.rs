@@ -6,7 +6,6 @@ mod followed_table;
 mod lost_tables;
 #[cfg(test)]
 mod plan_tests;
-pub(crate) mod row_keys;
 mod spellings;
 mod swaps;
 #[cfg(test)]
@@ -16,27 +15,27 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 use binlog_anomaly::deletes_data;
-use binlog_catalog::internals::{
-    DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, QualifiedName, SqlName as _, UndoMark, undone_job,
-};
 use binlog_catalog::meta::job_type::{DROP_COLUMN, DROP_COLUMNS, MULTI_SCHEMA_CHANGE};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
+use binlog_catalog::undo_marks::{DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, UndoMark, undone_job};
 use binlog_catalog::{
     Ddl, Index, Row, RowChange, SchemaChange, Table, TableFilter, TableRef, Transaction,
 };
+use binlog_hints::flashback::full_name;
+use binlog_hints::loss::{LOST_COLUMNS, Loss};
 use binlog_net_changes::{HistoryEntry, Image, KeyedChange, RowHistories, TableVersions};
-use binlog_task::hints::flashback::full_name;
-use binlog_task::hints::loss::{LOST_COLUMNS, Loss};
+use binlog_row_changes::guarded_change::GuardedChange;
+use binlog_row_changes::partitions::LostPartitions;
+use binlog_row_changes::row_keys::RowKeys;
+use binlog_row_changes::successors::drops_values;
+use binlog_row_changes::unique_values::is_generated;
 use binlog_types::{CommitTs, TableId, local_time};
 
 use self::followed_table::{DdlSupport, FollowedTable};
 use self::lost_tables::LostTable;
-use self::row_keys::RowKeys;
 use self::spellings::tables_with_merged_rows;
-use super::conversions::partitions::LostPartitions;
 use super::conversions::returned::DdlUndoChunks;
-use super::conversions::successors::drops_values;
 use crate::report::UndoReport;
-use crate::sql::guarded_change::GuardedChange;
 
 /// All tables with selected changes, by id, because their names may change.
 #[derive(Debug, Default)]
@@ -337,7 +336,7 @@ impl FollowedTables {
         table.indexes.iter().filter(move |index| {
             let is_old =
                 first.is_none_or(|first| first.indexes.iter().any(|old| old.id == index.id));
-            index.unique && (!is_old || super::unique_values::is_generated(table, index))
+            index.unique && (!is_old || is_generated(table, index))
         })
     }
 

@@ -3,12 +3,12 @@
 //! restored.
 
 use binlog_catalog::{ChangeKind, RowChange, Table};
+use binlog_error::Error;
 use binlog_net_changes::{Image, KeyedChange, RowHistories, TableVersions};
-use binlog_task::Error;
+use binlog_row_changes::guarded_change::{Guard, GuardedChange};
 
 use super::rows::changes_unique_key;
 use super::tables::FollowedTables;
-use crate::sql::guarded_change::{Guard, GuardedChange};
 
 fn has_unique_values(table: &Table) -> bool {
     let unique_indexes = table.indexes.iter().filter(|index| index.unique).count();

@@ -2,17 +2,16 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::internals::DDL_UNDO_PREFIX;
+use binlog_catalog::undo_marks::DDL_UNDO_PREFIX;
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, Row, RowChange, TableBuilder, TableRef, Transaction,
     Value,
 };
 use binlog_net_changes::MemoryLimits;
+use binlog_render::masks::Masks;
 use binlog_snapshot::SCHEMA;
-use binlog_task::output::masks::Masks;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_task::state_tables::own_tables::UNDO;
-use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs, TableId};
+use binlog_state_tables::own_tables::UNDO;
+use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs, TableId, TransactionId};
 
 use super::builder::UndoBuilder;
 use super::plan::UndoPlan;

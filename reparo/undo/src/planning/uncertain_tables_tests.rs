@@ -6,9 +6,8 @@ use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, Transaction, Value,
 };
 use binlog_net_changes::MemoryLimits;
-use binlog_task::output::masks::Masks;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion, StartTs, TableId};
+use binlog_render::masks::Masks;
+use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion, StartTs, TableId, TransactionId};
 
 use crate::planning::builder::UndoBuilder;
 use crate::planning::selector::UndoScope;

@@ -1,8 +1,11 @@
 //! Which rows must wait for each other because of a unique index.
 
-use binlog_catalog::ColumnType;
+use binlog_catalog::{ColumnType, Table};
+use binlog_row_changes::guarded_change::{Guard, GuardedChange};
+use binlog_row_changes::unique_values::{
+    UniqueValueChange, unique_byte_changes, unique_value_changes,
+};
 
-use super::*;
 use crate::planning::tables::tests::{Stream, collated, columns};
 
 /// A table with the key `a`, and the unique column `c`.

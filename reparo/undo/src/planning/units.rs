@@ -5,16 +5,18 @@
 //! makes the edges of each dependency adjacent. Only the forest is kept in memory, at 24 bytes per
 //! row up to the last row that is in a unit or skipped.
 
+use binlog_error::{Error, damaged_temporary_file};
 use binlog_net_changes::{MemoryLimits, Sorter};
-use binlog_task::Error;
+use binlog_row_changes::guarded_change::{GuardedChange, Phase};
+use binlog_row_changes::unique_values::{
+    UniqueValueChange, unique_byte_changes, unique_value_changes,
+};
 
 use super::changed_rows::{ChangedRows, DecidedRow, Dependency, SortedRows, StreamContext};
 use super::rows::{Action, can_reinsert};
 use super::schedule::{IndexSet, Placement};
 use super::taken_values::for_each_present_row;
-use super::unique_values::{UniqueValueChange, unique_byte_changes, unique_value_changes};
 use crate::report::LEFT_WITH_UNIT;
-use crate::sql::guarded_change::{GuardedChange, Phase};
 
 /// Why a unit is skipped. If several reasons apply, the one declared last is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -120,7 +122,7 @@ impl Units {
     fn join_edges(&mut self, edges: &mut Edges) -> Result<(), Error> {
         let mut first: Option<Edge> = None;
         edges.0.for_each::<Error>(|key, value| {
-            let next = Edge::decode(key, value).ok_or_else(super::schedule::damaged)?;
+            let next = Edge::decode(key, value).ok_or_else(damaged_temporary_file)?;
             let Some(first) = first.filter(|first| first.dependency == next.dependency) else {
                 // If no row frees a value, needing it joins no rows.
                 first = Some(next).filter(|next| next.kind < EdgeKind::Needs);
@@ -148,7 +150,7 @@ impl Units {
     fn skip_duplicate_claims(&mut self, edges: &mut Edges) -> Result<(), Error> {
         let mut given = None;
         edges.0.for_each::<Error>(|key, value| {
-            let next = Edge::decode(key, value).ok_or_else(super::schedule::damaged)?;
+            let next = Edge::decode(key, value).ok_or_else(damaged_temporary_file)?;
             let root = self.root(next.row);
             let is_skipped = self.nodes.get(root).is_some_and(|root| root.skip_reason.is_some());
             if next.kind == EdgeKind::Needs

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::{QualifiedName, undone_job};
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::undone_job;
 use binlog_catalog::{
     ChangeKind, ColumnType, Ddl, Row, RowChange, SchemaChange, Table, TableRef, Value,
 };
@@ -148,7 +149,7 @@ mod tests {
     use std::sync::Arc;
 
     use binlog_catalog::TableBuilder;
-    use binlog_catalog::internals::marker;
+    use binlog_catalog::undo_marks::marker;
     use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
     use super::*;

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use binlog_task::hints::loss::Loss;
-use binlog_task::reading::counts::RowCounts;
+use binlog_hints::loss::Loss;
+use binlog_runner::counts::RowCounts;
 use binlog_types::{CommitTs, local_time};
 
 use super::{Conflict, UndoReport, transaction_text};

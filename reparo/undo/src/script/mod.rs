@@ -11,16 +11,16 @@ mod unit_checks;
 
 use std::io::{self, Write};
 
+use binlog_error::Error;
 use binlog_sink::{BEGIN_SQL, SESSION_SQL};
 use binlog_sql_client::literal::text as text_literal;
-use binlog_task::Error;
 use binlog_types::utc;
-use statements::{MAX_ROW_NAME, Statements};
-use unit_checks::write_unit_checks;
 
 use super::planning::parts::{Content, Part, SplitOptions, for_each_part};
 use super::planning::plan::UndoPlan;
 use super::planning::schedule::{Origin, Stage};
+use statements::{MAX_ROW_NAME, Statements};
+use unit_checks::write_unit_checks;
 
 /// The error text before and after the name of the missing row. Servers show at most 200 characters
 /// of the whole text.

@@ -13,15 +13,15 @@
 use std::collections::HashSet;
 use std::io::{self, Write};
 
+use binlog_render::masks::Masks;
+use binlog_row_changes::guarded_change::{GuardedChange, Phase};
 use binlog_sink::Fingerprints;
 use binlog_sql_client::literal::text as text_literal;
-use binlog_task::output::masks::Masks;
 use binlog_types::TableId;
 
 use crate::planning::parts::{Content, Part};
 use crate::planning::schedule::{Label, StepKind};
 use crate::report::Conflict;
-use crate::sql::guarded_change::{GuardedChange, Phase};
 use crate::sql::guarded_group::{ChosenSql, GuardedGroup, OnDuplicate, RowState};
 use crate::sql::write_zone::WriteZone;
 

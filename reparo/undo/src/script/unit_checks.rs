@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
+use binlog_row_changes::guarded_change::Phase;
+
 use super::statements::{ROWS_PER_CHECK, hash_list, hash_list_length, unit_variable, zone_bits};
 use crate::planning::parts::Part;
 use crate::planning::schedule::{Label, StepKind};
-use crate::sql::guarded_change::Phase;
 use crate::sql::guarded_group::{GuardedGroup, RowState};
 
 pub(super) fn write_unit_checks(out: &mut dyn Write, part: &Part) -> io::Result<()> {

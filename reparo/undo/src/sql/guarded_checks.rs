@@ -103,10 +103,10 @@ mod tests {
     use std::sync::Arc;
 
     use binlog_catalog::{ColumnType, TableBuilder, TableRef, Value};
+    use binlog_row_changes::guarded_change::{Guard, GuardedChange};
     use binlog_types::{SchemaVersion, TableId};
 
     use super::*;
-    use crate::sql::guarded_change::{Guard, GuardedChange};
     use crate::sql::guarded_group::GuardedGroups;
 
     #[test]

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use binlog_catalog::Row;
+use binlog_row_changes::guarded_change::{Guard, GuardedChange, Phase};
 use binlog_sink::row_sql::{self, KeyList, Layout, key_of, quoted_column};
 use binlog_sink::{Fingerprints, zoned_columns};
 use binlog_sql_client::{DbKind, literal};
 
-use super::guarded_change::{Guard, GuardedChange, Phase};
 use super::row_values::{RowValues, fit_case};
 use super::server_zone;
 use super::write_zone::WriteZone;

@@ -17,10 +17,10 @@
 //! clocks go back, because a statement could match or store the wrong one of the two instants.
 
 use binlog_catalog::{Column, Index, Row, Value, tp};
+use binlog_row_changes::guarded_change::GuardedChange;
 use binlog_sink::row_sql::{Layout, computed, instant, key_of, known, with_inputs};
 use binlog_sink::zoned_columns;
 
-use super::guarded_change::GuardedChange;
 use super::write_zone::WriteZone;
 
 /// A substitute for a value that cannot be computed: one time in January and one in July. Both

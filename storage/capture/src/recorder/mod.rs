@@ -20,8 +20,8 @@ use std::io;
 use std::path::PathBuf;
 
 use binlog_catalog::comment_tidb_clauses;
-use binlog_catalog::internals::RowBuffer;
 use binlog_catalog::meta::{JOB_TABLE_ID, MAX_GLOBAL_ID, Notice, sequence_of_key};
+use binlog_catalog::row::RowBuffer;
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::SchemaObject;
 use binlog_types::{CommitTs, Fragment, RecordId, SchemaVersion, StartTs};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use binlog_catalog::internals::{BufferedRow, RowKind};
+use binlog_catalog::row::{BufferedRow, RowKind};
 use binlog_fs::{Span, Spool};
 use binlog_proto::binlog::MutationType;
 use binlog_types::{SchemaVersion, TableId};

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use binlog_catalog::internals::{Cascade, QualifiedName, related_tables};
+use binlog_catalog::cascades::{Cascade, related_tables};
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::packed::PackedTable;
 use binlog_catalog::{Error, TableFilter};
 use binlog_types::{Range, TableId};

@@ -4,9 +4,9 @@
 use std::collections::{BTreeSet, HashMap, HashSet, hash_map};
 use std::sync::Arc;
 
-use binlog_catalog::internals::is_undo_mark;
 use binlog_catalog::meta::{self, MetaKey};
 use binlog_catalog::packed::{PackedTable, limit_cache, unpack_json};
+use binlog_catalog::undo_marks::is_undo_mark;
 use binlog_catalog::{Error, RowConverter, Table};
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{SchemaVersion, TableId};

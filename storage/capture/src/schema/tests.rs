@@ -1,6 +1,6 @@
 //! Which tables a capture of some tables subscribes.
 
-use binlog_catalog::internals::REPARO_SCHEMA;
+use binlog_catalog::undo_marks::REPARO_SCHEMA;
 use binlog_types::{TableId, Ts};
 
 use super::*;

@@ -1,8 +1,7 @@
 //! Collects what one transaction has written to TiDB's schema and to its table of DDL jobs.
 
 use binlog_catalog::Error;
-use binlog_catalog::internals::requires_reload;
-use binlog_catalog::meta::{self, JobStep, MetaKey};
+use binlog_catalog::meta::{self, JobStep, MetaKey, requires_reload};
 use binlog_proto::store::SchemaObject;
 use binlog_types::SchemaVersion;
 

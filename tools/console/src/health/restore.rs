@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use binlog_catalog::internals::{Coverage, Hole};
+use binlog_catalog::captured::{Coverage, Hole};
 use binlog_cluster::BinlogStatus;
 use binlog_types::{CommitTs, Range};
 use serde::Serialize;

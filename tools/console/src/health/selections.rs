@@ -1,6 +1,6 @@
 //! Determines whether pumps in capture mode are redundant, so that others can replace one.
 
-use binlog_catalog::internals::{Coverage, Held};
+use binlog_catalog::captured::{Coverage, Held};
 use binlog_catalog::{CapturedTables, TableList};
 use binlog_cluster::NodeStatus;
 use binlog_types::{CommitTs, Range};

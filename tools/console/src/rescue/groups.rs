@@ -1,9 +1,9 @@
 //! The table of a plan's groups. `console.js` builds the command from its checkboxes.
 
 use binlog_inspect::incidents::{sample_text, summary_of};
+use binlog_render::masks::Masks;
 use binlog_rescue::{GroupAnswers, Request, time_of};
 use binlog_status_page::page::Tone;
-use binlog_task::output::masks::Masks;
 use binlog_txn_correlation::{Group, Label, Reason};
 use maud::{Markup, html};
 

@@ -1,7 +1,7 @@
 //! The rows that foreign key cascades changed along with the selected ones, if the undo omits them.
 
+use binlog_hints::common_flags::table_argument;
 use binlog_status_page::page::Tone;
-use binlog_task::hints::common_flags::table_argument;
 use binlog_undo::UndoReport;
 use maud::{Markup, html};
 

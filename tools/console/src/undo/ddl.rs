@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use binlog_formats::backup::BackupKind;
+use binlog_hints::common_flags::table_argument;
+use binlog_hints::flashback::advice_for_losses;
+use binlog_hints::loss::Loss;
+use binlog_hints::shell::{Subcommand, Target};
 use binlog_inspect::BackupWindow;
 use binlog_range::Source;
 use binlog_status_page::page::Tone;
-use binlog_task::hints::common_flags::table_argument;
-use binlog_task::hints::flashback::advice_for_losses;
-use binlog_task::hints::loss::Loss;
-use binlog_task::hints::shell::{Subcommand, Target};
 use binlog_types::CommitTs;
 use binlog_undo::UndoReport;
 use maud::{Markup, html};

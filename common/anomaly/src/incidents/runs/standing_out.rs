@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_types::{CommitTs, Range, RecordId};
 
 use super::{Burst, MAX_PAUSE_MILLIS, Member, Runs, are_similar, millis};

@@ -1,8 +1,7 @@
 //! Schema changes that no job describes, and that only a reload from TiKV shows.
 
 use binlog_catalog::Database;
-use binlog_catalog::internals::SchemaMarker;
-use binlog_catalog::meta::{self, job_type};
+use binlog_catalog::meta::{self, SchemaMarker, job_type};
 use binlog_types::TableId;
 use serde_json::json;
 

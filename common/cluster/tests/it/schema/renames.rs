@@ -1,8 +1,7 @@
 //! A RENAME as TiDB 7.5 runs it: the first step changes the names and the foreign keys of child
 //! tables, and the second step only ends the job. Each step may wait for transactions.
 
-use binlog_catalog::internals::SchemaMarker;
-use binlog_catalog::meta::{self, job_type};
+use binlog_catalog::meta::{self, SchemaMarker, job_type};
 use binlog_types::{JobId, TableId};
 use serde_json::{Value, json};
 

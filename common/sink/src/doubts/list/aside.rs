@@ -3,7 +3,7 @@
 //! These entries decide whether the next row for a table name is written, so they are updated as
 //! soon as a DDL has run. Other entries are updated only once all earlier events are durable.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Column, Ddl, Event, SchemaChange, Table, TableKind, TableRef, doubt_about};
 use binlog_sql_client::definitions;
 use binlog_types::{CommitTs, DoubtCause};

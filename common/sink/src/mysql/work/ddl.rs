@@ -1,7 +1,7 @@
 //! Applies a DDL to a server. Records each finished statement, so that a later run can resume after
 //! a crash.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, doubt_about};
 use binlog_sql_client::connection::Retries;
 use binlog_sql_client::definitions::{self, HIDDEN_KEY};

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{SchemaChange, TableRef};
 use binlog_sql_client::literal;
 use binlog_types::CommitTs;

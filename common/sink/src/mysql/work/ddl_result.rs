@@ -7,7 +7,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use binlog_catalog::ddl::{strings_in, unquoted_text};
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Index, SchemaChange, Table, TableKind, TableRef, tp};
 use binlog_sql_client::definitions::{self, ColumnAttributes, PartitionInfo, Query};

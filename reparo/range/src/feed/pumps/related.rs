@@ -5,9 +5,8 @@
 //! reader must request them explicitly and wait for the pumps that capture them.
 
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::{
-    Cascade, NameInUse, QualifiedName, cascades_in, later_names, related_tables,
-};
+use binlog_catalog::cascades::{Cascade, cascades_in, related_tables};
+use binlog_catalog::names::{NameInUse, QualifiedName, later_names};
 use binlog_types::{CommitTs, Range, SourceGap};
 
 use super::Pumps;

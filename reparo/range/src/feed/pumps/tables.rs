@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{CapturedTables, FilterLists, SYSTEM_SCHEMAS, TableFilter};
 use binlog_pump_client::{SchemaFetcher, SchemaStart};

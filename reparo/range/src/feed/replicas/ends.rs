@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use binlog_catalog::internals::{Held, Hole};
+use binlog_catalog::captured::{Held, Hole};
 use binlog_types::{CommitTs, Range, local_time};
 
 use super::{Replica, Replicas, Wanted, subtract};

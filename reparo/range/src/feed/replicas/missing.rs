@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use binlog_catalog::internals::Hole;
+use binlog_catalog::captured::Hole;
 use binlog_types::{CommitTs, Gap, GapReason, Range, SourceGap, local_time};
 
 use super::{Replica, Replicas, Wanted, subtract};

@@ -2,7 +2,8 @@
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA};
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::REPARO_SCHEMA;
 use binlog_types::{Gap, Ts};
 
 use super::*;

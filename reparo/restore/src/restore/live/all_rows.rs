@@ -7,13 +7,14 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::Event;
+use binlog_error::Error;
 use binlog_range::CheckedRange;
+use binlog_render::masks::Masks;
+use binlog_runner::Context;
+use binlog_runner::counts::Counts;
+use binlog_runner::progress_bar::ProgressBar;
 use binlog_sink::Error as SinkError;
 use binlog_sql_client::Session;
-use binlog_task::output::masks::Masks;
-use binlog_task::reading::counts::Counts;
-use binlog_task::reading::progress_bar::ProgressBar;
-use binlog_task::{Context, Error};
 
 use super::compare::{MAX_DIFFERENCES, ROWS_PER_QUERY, describe_mismatch, have_known_states};
 use super::first_versions::FirstVersions;

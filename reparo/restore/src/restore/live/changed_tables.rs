@@ -7,10 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::internals::{DdlKind, Object, QualifiedName, SqlName as _, Verb};
+use binlog_catalog::ddl::{DdlKind, Object, Statement, Subject, Verb};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter, TableRef};
-use binlog_task::error::in_place::InPlaceError;
+use binlog_error::in_place::InPlaceError;
 use binlog_types::{CommitTs, TableId};
 
 use super::dropped::{Dropped, name};

@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use binlog_render::masks::Masks;
+use binlog_render::row_text::key_text;
 use binlog_sink::{Error as SinkError, RowPattern, row_counts};
 use binlog_sql_client::Session;
-use binlog_task::output::masks::Masks;
-use binlog_task::output::row_text::key_text;
 use binlog_types::local_time;
 use tokio::time::Instant;
 

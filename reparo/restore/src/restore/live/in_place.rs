@@ -1,13 +1,14 @@
 //! Prepares an in-place restore into the upstream cluster, after its dropped tables have been
 //! restored from a backup.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Event, TableFilter};
+use binlog_error::Error;
 use binlog_range::CheckedRange;
+use binlog_runner::Context;
+use binlog_runner::read_events::read_events;
+use binlog_runner::source_cluster::is_source;
 use binlog_sql_client::{Destination, Session};
-use binlog_task::reading::read_events::read_events;
-use binlog_task::source_cluster::is_source;
-use binlog_task::{Context, Error};
 use binlog_types::CommitTs;
 
 use super::changed_tables::{ChangedTables, Reason, Selection};

@@ -30,14 +30,15 @@ mod tests;
 use std::collections::BTreeSet;
 
 use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter};
+use binlog_error::Error;
 use binlog_formats::files::has_definition;
 use binlog_range::{CheckedRange, Renames};
+use binlog_runner::Context;
+use binlog_runner::source_cluster::is_source;
 use binlog_sql_client::definitions::{self, TableType};
 use binlog_sql_client::{Destination, Session};
-use binlog_task::source_cluster::is_source;
-use binlog_task::{Context, Error};
 use binlog_types::CommitTs;
 
 use self::all_rows::AllRows;

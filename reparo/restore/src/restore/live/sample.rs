@@ -8,7 +8,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{ChangeKind, ColumnType, Ddl, RowChange, SchemaChange, Table, TableRef};
 use binlog_net_changes::{TableVersion, TableVersions, VersionId};
 use binlog_types::CommitTs;

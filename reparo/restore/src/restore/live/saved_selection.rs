@@ -1,9 +1,9 @@
 //! The tables selected by a restore into the upstream cluster. The selection is persisted in that
 //! cluster, so that the restore can resume.
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
+use binlog_error::Error;
 use binlog_sql_client::{Destination, Session};
-use binlog_task::Error;
 use serde_json::{Value, json};
 
 use crate::own_tables::SELECTION;

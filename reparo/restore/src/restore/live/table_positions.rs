@@ -7,10 +7,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
+use binlog_error::Error;
+use binlog_error::in_place::InPlaceError;
 use binlog_sql_client::{Destination, Session};
-use binlog_task::Error;
-use binlog_task::error::in_place::InPlaceError;
 use binlog_types::{CommitTs, TableId};
 
 use super::dropped::present_tables;

@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, ColumnType, Row, RowChange, TableBuilder, TableRef, Value};
+use binlog_render::masks::Masks;
 use binlog_sql_client::MySqlDestination;
-use binlog_task::output::masks::Masks;
 use binlog_testkit::SqlServer;
 use binlog_types::{SchemaVersion, TableId};
 
@@ -217,6 +217,6 @@ async fn a_table_with_a_frozen_position_takes_only_the_range_that_starts_there()
     }
     assert!(matches!(
         check("killed", 500),
-        Err(binlog_task::error::in_place::InPlaceError::PartlyRestoredTable { .. })
+        Err(binlog_error::in_place::InPlaceError::PartlyRestoredTable { .. })
     ));
 }

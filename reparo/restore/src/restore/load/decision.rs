@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
+use binlog_error::Error;
 use binlog_range::Renames;
 use binlog_snapshot::LoadTable;
-use binlog_task::Error;
 
 use crate::restore::settings::RestoreSettings;
 use crate::restore::table::{RestoreTable, Stage};

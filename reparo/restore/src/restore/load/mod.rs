@@ -10,14 +10,15 @@ mod br;
 mod decision;
 mod plan;
 
+use binlog_error::Error;
 use binlog_formats::backup::DumpForm;
 use binlog_range::CheckedRange;
+use binlog_runner::Context;
+use binlog_runner::summary::Summary;
 use binlog_sink::Doubts;
 use binlog_snapshot::{Load, LoadTable};
 use binlog_sql_client::Destination;
-use binlog_task::reading::summary::Summary;
-use binlog_task::state_tables::action_log::ActionLog;
-use binlog_task::{Context, Error};
+use binlog_state_tables::action_log::ActionLog;
 use binlog_types::Range;
 
 use self::decision::Decision;

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use binlog_error::Error;
 use binlog_formats::backup::{Backup, BackupKind};
 use binlog_object_store::Location;
+use binlog_runner::backup_to_load::BackupToLoad;
 use binlog_snapshot::{LoadTable, SelectedBackup};
+use binlog_sql_client::literal::without_backslashes;
 use binlog_sql_client::{Destination, Session};
-use binlog_task::Error;
-use binlog_task::backup_to_load::BackupToLoad;
-use binlog_task::state_tables::own_tables::without_backslashes;
 use binlog_types::ByteSize;
 
 use super::br;

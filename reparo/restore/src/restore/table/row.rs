@@ -1,7 +1,7 @@
 //! The only row of the restore table. It describes the last restore.
 
-use binlog_task::Error;
-use binlog_task::state_tables::own_tables::without_backslashes;
+use binlog_error::Error;
+use binlog_sql_client::literal::without_backslashes;
 use binlog_types::CommitTs;
 
 /// The last restore.

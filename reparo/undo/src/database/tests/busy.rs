@@ -1,8 +1,8 @@
 //! Takes a wrong UPDATE back while others change the same rows.
 
 use binlog_catalog::{Chunk, Row, Transaction, flag};
-use binlog_task::output::masks::Masks;
-use binlog_task::request::undo_options::UndoOptions;
+use binlog_render::masks::Masks;
+use binlog_selection::request::undo_options::UndoOptions;
 use binlog_testkit::FarServer;
 use binlog_types::StartTs;
 use proptest::prelude::*;

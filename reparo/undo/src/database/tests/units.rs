@@ -1,7 +1,7 @@
 //! Units meet what no binlog shows: writes during the undo, and DDL after its plan.
 
 use binlog_catalog::{Chunk, Transaction};
-use binlog_task::output::masks::Masks;
+use binlog_render::masks::Masks;
 use binlog_types::StartTs;
 
 use super::users::{USERS, count, moved_email, moved_emails, plan, row, run_until, server, table};

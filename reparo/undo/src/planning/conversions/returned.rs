@@ -2,7 +2,7 @@
 //! never happened, so it ignores these transactions unless `-txn` names them.
 
 use binlog_catalog::Transaction;
-use binlog_catalog::internals::{DDL_UNDO_PREFIX, UndoMark};
+use binlog_catalog::undo_marks::{DDL_UNDO_PREFIX, UndoMark};
 
 /// Detects whether the chunks of a stream belong to a DDL undo.
 #[derive(Debug, Default)]

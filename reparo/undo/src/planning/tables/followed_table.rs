@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use binlog_catalog::{Ddl, TableRef};
 use binlog_net_changes::TableVersion;
+use binlog_row_changes::fit::fit_columns;
+use binlog_row_changes::guarded_change::GuardedChange;
+use binlog_row_changes::partitions::Partitions;
+use binlog_row_changes::row_keys::RowKeys;
 
-use super::row_keys::RowKeys;
 use crate::planning::conversions::Conversions;
-use crate::planning::conversions::partitions::Partitions;
-use crate::planning::fit::fit_columns;
-use crate::sql::guarded_change::GuardedChange;
 
 /// The kinds of DDL across which rows can be tracked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

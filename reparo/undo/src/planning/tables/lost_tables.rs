@@ -1,6 +1,6 @@
 //! Tracks dropped and truncated tables, because `undo -with-ddl` may restore their rows.
 
-use binlog_catalog::internals::undone_job;
+use binlog_catalog::undo_marks::undone_job;
 use binlog_catalog::{Column, Ddl, SchemaChange, Table, TableRef};
 use binlog_types::{CommitTs, JobId};
 

@@ -2,9 +2,9 @@
 
 use binlog_catalog::meta::job_type::DROP_COLUMN;
 use binlog_catalog::{ColumnType as Type, Event, SchemaChange, Table};
+use binlog_hints::loss::LOST_COLUMNS;
 use binlog_net_changes::MemoryLimits;
-use binlog_task::hints::loss::LOST_COLUMNS;
-use binlog_task::output::masks::Masks;
+use binlog_render::masks::Masks;
 use binlog_types::TableId;
 use serde_json::json;
 

@@ -6,9 +6,8 @@
 use std::collections::{HashMap, HashSet};
 
 use binlog_net_changes::{Error, HistoryEntry, Image, RowHistories, VersionId};
+use binlog_row_changes::row_keys::Identity;
 use binlog_types::{RecordId, TableId};
-
-use super::row_keys::Identity;
 
 /// Returns the tables in which two distinct rows were mapped to the same key.
 pub(super) fn tables_with_merged_rows(

@@ -2,7 +2,7 @@
 //! pt-online-schema-change do. The application refers to the table by name, so the rows must be
 //! restored into the copy.
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::{Column, Ddl, SchemaChange, Table, TableFilter, TableRef};
 
 use super::{DdlSupport, FollowedTables};

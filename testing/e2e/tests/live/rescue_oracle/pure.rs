@@ -4,15 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::names::QualifiedName;
+use binlog_catalog::undo_marks::DDL_UNDO_COPYING;
 use binlog_catalog::{ChangeKind, RowChange, TableRef, Value, tp};
 use binlog_net_changes::MemoryLimits;
+use binlog_row_changes::side_table::CopiedTable;
 use binlog_row_history::{
     Answer, DdlMistake, Facts, Fate, History, Part, Plan, Resolution, Run, Target, Targets,
 };
 use binlog_sql_client::definitions::{ForeignKey, ForeignKeyActions, Reference};
 use binlog_types::{CommitTs, JobId};
-use binlog_undo_ddl::{CopiedTable, DDL_UNDO_COPYING};
 
 use super::judge::{Command, Ending, Site};
 use super::model::Mistakes;
