@@ -46,7 +46,7 @@ impl Meter {
     }
 
     /// CPU seconds since the start, by thread name without its number. Threads that have ended are
-    /// missing.
+    /// summed up under `ended threads`.
     pub(crate) fn cpu_by_thread(&self) -> anyhow::Result<BTreeMap<String, f64>> {
         let mut seconds = cpu_by_thread(self.pid)?;
         for (name, cpu) in &mut seconds {

@@ -73,7 +73,7 @@ pub fn statement(data: &[u8]) {
     }
 }
 
-/// A DDL as the original drainer writes it.
+/// A DDL as the Go drainer writes it.
 pub fn text_ddl(query: &str) -> Ddl {
     Ddl {
         start_ts: StartTs::ZERO,

@@ -163,7 +163,7 @@ pub fn event_of_job(data: &[u8]) -> Option<Event> {
     }
 }
 
-/// Splits a binlog for storage, and builds the original's response from it.
+/// Splits a binlog for storage, and builds the Go implementation's response from it.
 pub fn wire(data: &[u8]) {
     if let Ok(binlog) = Binlog::decode(data) {
         let body = prewrite_body(&binlog);
