@@ -1,4 +1,8 @@
 //! The largest deletes or updates of one table.
+//!
+//! They give the table's usual transaction size. A transaction far above it is an *accident*: a
+//! likely mistake, such as a DELETE without WHERE. The ranking covers one *period*, a time window
+//! that the detector's caller starts.
 
 use std::sync::Arc;
 

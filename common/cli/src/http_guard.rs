@@ -121,7 +121,7 @@ async fn check_request(State(guard): State<HttpGuard>, request: Request, next: N
 }
 
 impl IntoResponse for CallRefused {
-    /// Answers with the same JSON fields as the original.
+    /// Answers with the same JSON fields as the Go implementation.
     fn into_response(self) -> Response {
         let body = "{\n  \"message\": \"this endpoint is protected: call it on the node's own \
                     machine, or with the token of the node's http-token-file (binlogctl \

@@ -366,7 +366,7 @@ impl Error {
     }
 }
 
-/// Whether an original pump reports a wrong cluster id. It sends the code `Unknown`, so only the
+/// Whether a Go pump reports a wrong cluster id. It sends the code `Unknown`, so only the
 /// text tells.
 fn is_original_cluster_mismatch(status: &Status) -> bool {
     status.code() == Code::Unknown && status.message().starts_with("cluster ID are mismatch")

@@ -70,7 +70,7 @@ impl FileWriter {
 
     pub(crate) fn append_doubt(&mut self, commit_ts: CommitTs, doubt: &Doubt) -> Result<(), Error> {
         match self {
-            // It has no way to tell of a doubt, and halts instead.
+            // It cannot carry a suspect flag, and halts instead.
             FileWriter::MySql(_) => Ok(()),
             FileWriter::Directory(writer) => Ok(writer.append_doubt(commit_ts, doubt)?),
             FileWriter::Bucket { writer, .. } => Ok(writer.append_doubt(commit_ts, doubt)?),

@@ -133,7 +133,7 @@ impl FileSink {
         self.with_writer(add).await
     }
 
-    /// Takes the doubts that come with no record, for the next [`FileSink::submit`].
+    /// Takes the suspect flags that come with no record, for the next [`FileSink::submit`].
     pub(crate) fn collect_doubts(&mut self, doubts: &Doubts) {
         for (doubt, through) in doubts.take_periods() {
             self.doubts.add_period(doubt, through);

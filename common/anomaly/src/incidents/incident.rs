@@ -1,4 +1,4 @@
-//! Describes an incident.
+//! Describes an *incident*: the transactions and DDLs (its *members*) of one likely user mistake.
 
 use std::collections::{BTreeMap, BTreeSet};
 

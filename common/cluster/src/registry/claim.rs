@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 use super::{Backend, LeaseHolder, NameLease, Registry};
 use crate::{Error, NodeKind, NodeStatus};
 
-/// How long after its last registry update a node of the original (the Go version of TiDB Binlog)
-/// may still be running. Original drainers also need this delay: they poll the registry every ten
+/// How long after its last registry update a node of the Go implementation
+/// may still be running. Go drainers also need this delay: they poll the registry every ten
 /// seconds, and keep a pump's old address forever unless they see the pump offline.
 const ORIGINAL_STOP_TIME: Duration = Duration::from_secs(12);
 /// Extra time to wait for a name after it should have become free.

@@ -118,8 +118,8 @@ impl Etcd {
         }
     }
 
-    /// Writes as the original does: reads the entry, then writes it on the condition that nobody
-    /// has created or deleted it in between.
+    /// Writes as the Go implementation does: reads the entry, then writes it on the condition that
+    /// nobody has created or deleted it in between.
     pub(super) async fn put(
         &self,
         kind: NodeKind,
@@ -433,7 +433,7 @@ fn node_key(kind: NodeKind, id: &NodeId) -> String {
     format!("{KEY_PREFIX}/{}/{id}", kind.folder())
 }
 
-/// Parses the entry of a node. JSON `null` means no node, as in the original.
+/// Parses the entry of a node. JSON `null` means no node, as in the Go implementation.
 fn parse_status(value: &[u8]) -> Result<Option<NodeStatus>, String> {
     serde_json::from_slice(value).map_err(|e| e.to_string())
 }

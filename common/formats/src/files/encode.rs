@@ -124,7 +124,7 @@ impl Encoder {
         out.extend(details.encode_to_vec());
     }
 
-    /// Writes the payload of a transaction that has a doubt instead of rows.
+    /// Writes the payload of a transaction that has a suspect flag instead of rows.
     pub(crate) fn put_doubt(&self, commit_ts: CommitTs, doubt: &Doubt, out: &mut Vec<u8>) {
         let details = RecordDetails {
             dml_data: Some(Default::default()),

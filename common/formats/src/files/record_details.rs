@@ -31,7 +31,8 @@ pub(crate) struct RecordDetails {
     /// The next record has the same commit_ts.
     #[prost(bool, tag = "106")]
     pub(crate) shares_commit_ts: bool,
-    /// A doubt as JSON, in a record without rows. This is version 1; another one needs a new tag.
+    /// A suspect flag as JSON, in a record without rows. This is version 1; another one needs a new
+    /// tag.
     #[prost(string, optional, tag = "107")]
     pub(crate) doubt: Option<String>,
     /// The upstream cluster. 0 in the records of 0.4.0 and earlier.

@@ -102,8 +102,8 @@ pub(crate) fn is_same_table(a: &TableRef, b: &TableRef) -> bool {
     Arc::ptr_eq(&a.table, &b.table) && (Arc::ptr_eq(&a.schema, &b.schema) || a.schema == b.schema)
 }
 
-/// Encodes a DDL. If the original must not execute it, the DDL is only in the details, and the
-/// original sees an empty transaction.
+/// Encodes a DDL. If the Go implementation must not execute it, the DDL is only in the details, and
+/// the Go implementation sees an empty transaction.
 fn ddl_message(ddl: &Ddl) -> Binlog {
     let ddl_data = ddl_text(ddl).map(DdlData::from);
     Binlog {

@@ -115,7 +115,7 @@ fn fields_of<'a>(
     zone: &TimeZone,
 ) -> impl Iterator<Item = Field<'a>> {
     row.iter().zip(&table.table.columns).map(move |(value, column)| match tp {
-        // In an update, the original reads only the columns that a statement can set.
+        // In an update, the Go implementation reads only the columns that a statement can set.
         MutationType::Update if !column.is_writable() => Field::Null,
         _ => Field::of(value.as_ref(), column, zone),
     })

@@ -33,7 +33,7 @@ pub(crate) fn encode_plain(table: &TableRef) -> message::Table {
         // The hidden column of a multi-valued index has the type of its elements here.
         mysql_type: if column.ty.array { "json" } else { column.ty.name() }.to_owned(),
         is_primary_key: column.ty.flag & flag::PRI_KEY != 0,
-        // The original cuts off the length of a LONGTEXT in the same way.
+        // The Go implementation cuts off the length of a LONGTEXT in the same way.
         flen: column.ty.flen as i32,
         decimal: column.ty.decimal as i32,
     };
@@ -57,8 +57,8 @@ pub(crate) fn encode_plain(table: &TableRef) -> message::Table {
     }
 }
 
-/// Returns the table that `fields` describes. In the original's messages, it has only columns and
-/// unique keys.
+/// Returns the table that `fields` describes. In the Go implementation's messages, it has only
+/// columns and unique keys.
 pub(crate) fn decode(fields: &message::Table) -> Result<TableRef, String> {
     if let Some(compressed) = &fields.definition {
         let mut bytes = Vec::new();

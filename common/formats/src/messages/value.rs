@@ -25,7 +25,7 @@ pub(crate) fn encode(value: Option<&Value>, column: &Column, zone: &TimeZone) ->
     fields
 }
 
-/// Decodes a value of `column`. The original's TIMESTAMPs are local times in `zone`.
+/// Decodes a value of `column`. The Go implementation's TIMESTAMPs are local times in `zone`.
 pub(crate) fn decode(
     fields: message::Column,
     column: &Column,
@@ -68,7 +68,7 @@ pub(crate) fn decode(
             tp::NEW_DECIMAL => typed_value(column, text, zone)?,
             _ => Value::Text(text),
         },
-        // The original may set no field for empty bytes.
+        // The Go implementation may set no field for empty bytes.
         _ if ty.is_bytes() => Value::Bytes(Bytes::new()),
         _ => return Err("the value is missing".to_owned()),
     }))

@@ -88,7 +88,7 @@ impl OpenLog {
         };
         let end = log.find_end()?;
         log.last_complete = end.commit_ts;
-        // If the original has written to the log since, the coverage is out of date.
+        // If the Go implementation has written to the log since, the coverage is out of date.
         match coverage {
             Some(coverage) if end.is_ours => {
                 let lacks_tail = coverage.last_record > end.commit_ts.max(coverage.after);

@@ -12,7 +12,7 @@ use crate::{Error, Record};
 /// job only when no transaction uses the old schema any more.
 pub(super) const SKIPPED_JOB_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long to wait for the schema of a skipped transaction. This is short, because the schema is
-/// needed only to name the tables in doubt.
+/// needed only to name the suspect tables.
 pub(super) const SKIPPED_VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Decodes a record. Pass `skip_doubts` if the operator skips the record. A decoding error then

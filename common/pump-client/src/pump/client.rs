@@ -26,7 +26,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// a dead pump is detected within 20 s.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pumps of the original, the Go version of TiDB Binlog, get TCP keepalive instead: they close a
+/// Pumps of the Go implementation get TCP keepalive instead: they close a
 /// connection that sends HTTP/2 pings more often than every five minutes.
 const TCP_PROBE_AFTER: Duration = Duration::from_secs(10);
 const TCP_PROBE_INTERVAL: Duration = Duration::from_secs(5);
@@ -92,7 +92,7 @@ impl PumpClient {
         .await
     }
 
-    /// Like [`PumpClient::connect_with`], for an original pump.
+    /// Like [`PumpClient::connect_with`], for a Go pump.
     pub(crate) async fn connect_original(
         name: &NodeId,
         host: &str,

@@ -33,11 +33,11 @@ pub(crate) struct PumpOptions {
     pub(crate) connect: ConnectOptions,
     pub(crate) reader_state: Arc<dyn ReaderState>,
     pub(crate) cluster: ClusterId,
-    /// What the reader looks for. Pumps of the original send everything.
+    /// What the reader looks for. Go pumps send everything.
     pub(crate) selection: Option<Selection>,
     /// The tables that the pump must have captured. `None` turns the check off.
     pub(crate) needed_tables: Option<binlog_catalog::FilterLists>,
-    /// Taken by the task that receives a large message from an original pump, so that only one such
+    /// Taken by the task that receives a large message from a Go pump, so that only one such
     /// message is in memory.
     pub(crate) large_message_slot: Arc<Semaphore>,
 }

@@ -9,15 +9,15 @@ use binlog_types::{CommitTs, SchemaVersion};
 
 use crate::{Checkpoint, Error};
 
-/// The file `savepoint`, which holds a checkpoint as three TOML keys. The original ignores the
-/// comment with the checksum.
+/// The file `savepoint`, which holds a checkpoint as three TOML keys. The Go implementation ignores
+/// the comment with the checksum.
 #[derive(Clone, Debug)]
 pub(crate) struct FileCheckpoint {
     path: PathBuf,
 }
 
-/// The keys of the file. Older versions of the original add a table `[ts-map]`, which the sink does
-/// not need.
+/// The keys of the file. Older versions of the Go implementation add a table `[ts-map]`, which the
+/// sink does not need.
 #[derive(serde::Deserialize)]
 struct Savepoint {
     #[serde(rename = "commitTS")]

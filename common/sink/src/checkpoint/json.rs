@@ -7,8 +7,8 @@ use serde_json::{Map, Value};
 use crate::Checkpoint;
 
 /// The `ts-map` of a checkpoint. For a TiDB destination, it pairs a source timestamp with the
-/// destination timestamp at which both clusters hold the same data. Sorted by key, as the original
-/// writes it.
+/// destination timestamp at which both clusters hold the same data. Sorted by key, as the Go
+/// implementation writes it.
 pub(crate) type TsMap = Map<String, Value>;
 
 #[derive(Deserialize)]
@@ -45,8 +45,8 @@ pub fn checkpoint_of_row(cluster: u64, text: &str) -> Result<Option<Checkpoint>,
     Ok(parse_checkpoint(text).map_err(invalid)?.0)
 }
 
-/// Serializes a checkpoint. Keeps the original's field order, because users' scripts compare the
-/// text.
+/// Serializes a checkpoint. Keeps the Go implementation's field order, because users' scripts
+/// compare the text.
 pub(crate) fn checkpoint_json(checkpoint: &Checkpoint, ts_map: &TsMap) -> String {
     format!(
         r#"{{"consistent":{},"commitTS":{},"ts-map":{},"schema-version":{}}}"#,

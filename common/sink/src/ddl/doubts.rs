@@ -97,7 +97,7 @@ impl NewTable {
         tracing::warn!(table, %saved_in, "the earlier rows of a new table are saved");
     }
 
-    /// Logs what helps, and returns an error that sets no table aside.
+    /// Logs what helps, and returns an error that quarantines no table.
     pub(crate) fn not_saved(&self, cause: sqlx::Error) -> Error {
         tracing::error!(
             table = self.doubt.name(),

@@ -373,7 +373,7 @@ pub(super) fn exchange_rows(
     let plain_name = TableName::of(plain).quoted(syntax);
     if syntax == Syntax::Sqlite {
         let temporary = double_quote(&sqlite_table_name(&plain.schema, &temporary));
-        // Without validation, two partitions can get the same key. The table is then in doubt.
+        // Without validation, two partitions can get the same key. The table is then suspect.
         let insert = if is_unchecked(query) { "INSERT OR IGNORE" } else { "INSERT" };
         return Some(vec![
             format!(

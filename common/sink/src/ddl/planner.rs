@@ -62,7 +62,7 @@ fn plan_one(
             && recovers(&ddl.changes)
             && let Some(flashback) = statements.last_mut()
         {
-            // If the destination cannot recover the tables, they begin empty and in doubt.
+            // If the destination cannot recover the tables, they begin empty and suspect.
             planner.plan_empty_tables()?;
             flashback.fallback = planner.statements;
         }
@@ -308,7 +308,7 @@ impl Planner<'_> {
     }
 
     /// Returns the error for an unsupported DDL. With `expects_repairs`, returns `Ok`, because
-    /// [`super::doubts::unknown_rows`] has put the table in doubt.
+    /// [`super::doubts::unknown_rows`] has flagged the table as suspect.
     pub(super) fn unsupported(
         &self,
         table: &TableRef,
@@ -392,7 +392,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Frees the name of an outdated table. If that fails, the next DDL doubts the new table.
+    /// Frees the name of an outdated table. If that fails, the next DDL flags the new table.
     fn move_outdated(&mut self, table: &TableRef) {
         let TableRef { schema, table: definition } = table;
         let sql =

@@ -15,7 +15,7 @@ pub(crate) struct DdlStatement {
     pub(crate) default_schema: Option<String>,
     /// If the server refuses the statement, log it and continue.
     pub(crate) skip_if_refused: bool,
-    /// If the server refuses the statement, the view at `location` is in doubt.
+    /// If the server refuses the statement, the view at `location` is suspect.
     pub(crate) creates_view: bool,
     /// Run these instead if the server lacks a table that the statement names, or cannot
     /// recover it.

@@ -43,12 +43,12 @@ impl Doubts {
         }
     }
 
-    /// Whether a table is set aside, or the next events may set one aside.
+    /// Whether a table is quarantined, or the next events may quarantine one.
     pub(crate) fn may_leave_out_rows(&self) -> bool {
         self.0.policy.is_on || lock(&self.0.list).has_refusals()
     }
 
-    /// Sets the table aside whose rows have caused `error`. Returns the error if that is not
+    /// Quarantines the table whose rows have caused `error`. Returns the error if that is not
     /// allowed. No transaction may be open.
     pub(crate) async fn set_aside_for_rows(&self, error: Error) -> Result<(), Error> {
         let policy = &self.0.policy;
@@ -69,7 +69,8 @@ impl Doubts {
         self.save().await
     }
 
-    /// Sets the table of `doubt` aside, if that is allowed. Its later changes might not fit its rows.
+    /// Quarantines the table of `doubt`, if that is allowed. Its later changes might not fit its
+    /// rows.
     pub(crate) async fn set_aside_for_missing_rows(&self, mut doubt: Doubt) -> Result<(), Error> {
         let policy = &self.0.policy;
         let is_allowed = policy.is_on
@@ -85,7 +86,7 @@ impl Doubts {
         self.save().await
     }
 
-    /// Whether a refusal of `ddl` sets its tables aside. A table that is set aside already must not
+    /// Whether a refusal of `ddl` quarantines its tables. An already quarantined table must not
     /// stop the others, whatever the options say.
     pub(crate) fn may_pass(&self, ddl: &Ddl) -> bool {
         self.may_pass_if(self.0.policy.is_on, ddl)
@@ -104,7 +105,7 @@ impl Doubts {
             && list.has_room_for_refusals()
     }
 
-    /// Sets all tables of a DDL aside, which may be half done. Returns the error if that is not
+    /// Quarantines all tables of a DDL, which may be half done. Returns the error if that is not
     /// allowed. No transaction may be open.
     pub(crate) async fn set_aside_for_ddl(&self, ddl: &Ddl, error: Error) -> Result<(), Error> {
         let is_refusal = error.refused_at().is_some()
@@ -126,7 +127,7 @@ impl Doubts {
         self.save().await
     }
 
-    /// Lets the tables that are set aside follow a DDL. Call this before their next rows are due.
+    /// Lets the quarantined tables follow a DDL. Call this before their next rows are due.
     pub(crate) fn move_refusals(&self, ddl: &Ddl) {
         lock(&self.0.list).move_refusals(ddl);
     }

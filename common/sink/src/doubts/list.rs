@@ -85,7 +85,7 @@ impl Entry {
         self.dropped_table.is_none() && !self.is_standing && self.doubt.name().is_same_name(name)
     }
 
-    /// Whether the entry puts an existing table in doubt now.
+    /// Whether the entry currently flags an existing table as suspect.
     fn is_current(&self) -> bool {
         self.dropped_table.is_none() && self.doubt.after_job.is_none() && !self.is_standing
     }
@@ -237,7 +237,7 @@ impl List {
         self.add(doubt);
     }
 
-    /// Adds a standing entry for an outdated table. A full list doubts all tables instead.
+    /// Adds a standing entry for an outdated table. A full list flags all tables instead.
     pub(super) fn mark_outdated(&mut self, doubt: Doubt) {
         let entry = Entry { is_standing: true, ..Entry::new(doubt) };
         if self.entries.len() < MAX_ENTRIES || self.has_duplicate_of(&entry) {
@@ -256,7 +256,7 @@ impl List {
         })
     }
 
-    /// Whether an outdated table in doubt has had the name of `table` since before `commit_ts`.
+    /// Whether an outdated suspect table has had the name of `table` since before `commit_ts`.
     pub(super) fn is_outdated(&self, table: &TableRef, commit_ts: CommitTs) -> bool {
         self.entries.iter().any(|entry| {
             entry.doubt.cause == DoubtCause::Outdated
@@ -367,7 +367,7 @@ impl List {
     }
 
     /// Removes the doubts about the table `name` for which `ends` is true. Returns whether there
-    /// were any. A table that is set aside stays so.
+    /// were any. A quarantined table stays so.
     pub(super) fn remove(&mut self, name: &str, ends: impl Fn(&Doubt) -> bool) -> bool {
         let before = self.entries.len();
         self.entries.retain(|entry| {

@@ -72,7 +72,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Doubts {
-    /// An error that has one of the texts in `own_tables` sets no table aside.
+    /// An error that has one of the texts in `own_tables` quarantines no table.
     pub(crate) fn new(options: &SinkOptions, own_tables: Vec<String>) -> Self {
         let expects_repairs = options.expects_repairs;
         let policy = Policy::of(options, own_tables);

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::list::List;
 use crate::Error;
 
-/// The version of the format while a table is set aside. A program that knows only the first one
+/// The version of the format while a table is quarantined. A program that knows only the first one
 /// would write that table's later rows.
 const VERSION: u32 = 2;
 const FIRST_VERSION: u32 = 1;

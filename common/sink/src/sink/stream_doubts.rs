@@ -1,5 +1,5 @@
 //! Adds the suspect flags that can be derived from the stream itself, before its events are applied
-//! downstream.
+//! downstream. Such a flag, a *doubt*, says that a table may be inconsistent with the upstream.
 
 use binlog_catalog::{Ddl, Event, Remarks, TableRef, doubt_about};
 use binlog_types::DoubtCause;
@@ -18,6 +18,8 @@ impl Sink {
             self.doubts.inherit(remarks.jobs_across_start);
         }
         if self.writes_database() {
+            // These matter only to a database that keeps applying upstream DDLs. An outdated table
+            // was renamed upstream, but still has its old name downstream.
             for doubt in remarks.replica_doubts {
                 if doubt.cause == DoubtCause::Outdated {
                     self.doubts.mark_outdated(doubt);
@@ -51,6 +53,8 @@ impl Sink {
         }
     }
 
+    /// Flags the tables that resume a partly applied transaction from an unreliable row count. The
+    /// count was saved under a different filter, so rows may be skipped or applied twice.
     pub(super) async fn doubt_miscounted_tables(&self, events: &[Event]) -> Result<(), Error> {
         const REASON: &str = "the filter was changed in the middle of a transaction";
         // A server gets all rows of a table with a key again.

@@ -75,7 +75,7 @@ async fn insert_or_delete_copies(
     doubts.check_copies(&location, "delete", Copies { expected: copies, found: deleted }, &sql)
 }
 
-/// Turns the collision of a keyless row into no changed row, if a doubt explains it.
+/// Turns the collision of a keyless row into no changed row, if a suspect flag explains it.
 fn skip_collision(
     doubts: &Doubts,
     layout: &Layout,

@@ -45,7 +45,7 @@ pub(crate) struct SqliteSink {
     /// See [`SinkOptions::guards_own_rows`].
     guards_own_rows: bool,
     differences: Differences,
-    /// Whether the doubt about a new table must be saved once the transaction frees the file.
+    /// Whether the suspect flag for a new table must be saved once the transaction frees the file.
     has_unsaved_doubt: bool,
 }
 
@@ -128,7 +128,7 @@ impl SqliteSink {
                 Ok(())
             };
         }
-        // Tables are set aside by name, so a rollback must not undo an earlier rename.
+        // Tables are quarantined by name, so a rollback must not undo an earlier rename.
         let has_rows = |event: &Event| matches!(event, Event::Transaction(_));
         let groups: Vec<&[Event]> = events.chunk_by(|a, b| has_rows(a) && has_rows(b)).collect();
         for group in groups {

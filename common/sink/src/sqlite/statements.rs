@@ -18,8 +18,10 @@ use crate::warn_once::WarnOnce;
 
 /// Runs the statements in order. Must run in a transaction.
 ///
-/// A RENAME creates the indexes again. A table that is set aside may not fit them, but must still
-/// free its name. So with `has_table_aside`, a refused index is left to the table's copy.
+/// `has_table_aside` means that the DDL affects a quarantined table, which receives no rows until
+/// it is copied again from the upstream. A RENAME recreates the indexes, which that table's stale
+/// rows may violate, but the table must still free its name. A rejected index is therefore skipped,
+/// and the new copy will have it.
 pub(crate) async fn run(
     connection: &mut SqliteConnection,
     statements: Vec<DdlStatement>,

@@ -1,7 +1,8 @@
 //! Reads all rows of a table, in a single query if possible.
 //!
-//! Determining the types inside JSON takes additional queries, and the connection is free for those
-//! only between pages. In TiDB, a table with JSON columns is therefore read page by page.
+//! The text form of a JSON value loses the SQL types of its scalars. Determining them takes
+//! additional queries, and the connection is free for those only between pages. In TiDB, a table
+//! with JSON columns is therefore read page by page.
 
 use binlog_catalog::TableRef;
 use binlog_sql_client::definitions;

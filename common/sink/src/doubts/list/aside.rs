@@ -54,7 +54,7 @@ impl List {
         self.entries.iter().any(|entry| entry.is_set_aside() && entry.has_name(database, table))
     }
 
-    /// Whether a table is set aside, or a DDL can bring back one that was.
+    /// Whether a table is quarantined, or a DDL can bring back one that was.
     pub(crate) fn has_refusals(&self) -> bool {
         self.entries.iter().any(Entry::stems_from_refusal)
     }
@@ -63,12 +63,13 @@ impl List {
         self.entries.iter().any(|entry| entry.stems_from_refusal() && entry.is_about(table))
     }
 
-    /// Refusals cannot be merged into a doubt about all tables, so they have room of their own.
+    /// Refusals cannot be merged into a suspect flag for all tables, so they have room of their
+    /// own.
     pub(crate) fn has_room_for_refusals(&self) -> bool {
         self.entries.iter().filter(|entry| entry.stems_from_refusal()).count() < MAX_ENTRIES
     }
 
-    /// Adds a doubt that names its table as it is after the DDLs up to `followed_through`.
+    /// Adds a suspect flag that names its table as it is after the DDLs up to `followed_through`.
     pub(crate) fn add_refusal(&mut self, doubt: Doubt, followed_through: CommitTs) {
         let entry = Entry { followed_through, ..Entry::new(doubt) };
         if !self.has_duplicate_of(&entry) {
@@ -94,7 +95,8 @@ impl List {
         }
     }
 
-    /// Removes and returns the doubt that sets a table aside, unless it is later than `position`.
+    /// Removes and returns the suspect flag that quarantines a table, unless it is later than
+    /// `position`.
     pub(crate) fn take_back(
         &mut self,
         database: &str,

@@ -160,8 +160,8 @@ impl DestinationColumns {
         Ok(())
     }
 
-    /// Puts a table in doubt, once in a run, if the destination computes columns that depend on the
-    /// writer's time zone, or may merge unique values.
+    /// Flags a table as suspect, once in a run, if the destination computes columns that depend on
+    /// the writer's time zone, or may merge unique values.
     fn doubt_inexact_columns(&mut self, doubts: &Doubts, table: &TableRef, commit_ts: CommitTs) {
         let known = self.get_mut(table);
         let Some(columns) = known.filter(|columns| !columns.has_seen_rows) else { return };

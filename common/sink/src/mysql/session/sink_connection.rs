@@ -21,12 +21,12 @@ impl Connection {
         Connection { inner: connection::Connection::new(destination), doubts: Doubts::default() }
     }
 
-    /// Whether the table at `location` is set aside.
+    /// Whether the table at `location` is quarantined.
     pub(crate) fn leaves_out(&self, location: &ErrorLocation) -> bool {
         self.doubts.is_set_aside(&location.schema, &location.table)
     }
 
-    /// Puts the table in doubt if the server altered a value that the last statement wrote.
+    /// Flags the table as suspect if the server altered a value that the last statement wrote.
     pub(crate) async fn doubt_changed_value(&mut self, location: &ErrorLocation) {
         if let Some(warning) =
             self.inner.take_changed_value(&location.schema, &location.table).await

@@ -25,8 +25,8 @@ const DEFAULT_TABLE: &str = "checkpoint";
 const MAX_HISTORY_ROWS: u64 = 120;
 /// Time between two checkpoints in the history.
 const HISTORY_INTERVAL: Duration = Duration::from_secs(60);
-/// How often to record a TiDB destination's current timestamp in the checkpoint. The original uses
-/// the same interval.
+/// How often to record a TiDB destination's current timestamp in the checkpoint. The Go
+/// implementation uses the same interval.
 const DESTINATION_TIME_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The history row that stores the ID of the checkpoint table. The default checkpoint table has no
@@ -35,7 +35,7 @@ const ID_SLOT: i32 = -1;
 /// The history row that stores the checkpoint that this program saved last. If the checkpoint table
 /// has a higher one, another drainer has written it.
 const LAST_SAVED_SLOT: i32 = -2;
-/// How far beyond its checkpoint a killed original drainer may have applied events. The original
+/// How far beyond its checkpoint a killed Go drainer may have applied events. The Go implementation
 /// saves a checkpoint every three seconds, and may be applying another batch at that moment.
 const MAX_ORIGINAL_LAG_MILLIS: u64 = 10_000;
 

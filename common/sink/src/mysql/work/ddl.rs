@@ -149,14 +149,14 @@ impl DdlRun {
         tables.any(|table| connection.doubts.may_lack_rows(&table.schema, &table.table.name))
     }
 
-    /// Puts the tables of the DDL in doubt.
+    /// Flags the tables of the DDL as suspect.
     fn put_in_doubt(&self, connection: &Connection, reason: &str) {
         let tables = self.ddl.changes.iter().flat_map(|change| match change {
             SchemaChange::RenameTable { before, .. } => vec![before],
             change => change.tables(),
         });
         for table in tables.filter(|table| table.table.kind == TableKind::Table) {
-            // Just before the DDL, so that the doubt follows the table through it.
+            // Just before the DDL, so that the suspect flag follows the table through it.
             let since = self.record.commit_ts.ts().prev().into();
             connection.doubts.add(doubt_about(table, since, DoubtCause::Definition, reason));
         }
@@ -175,7 +175,7 @@ impl DdlRun {
         }
     }
 
-    /// Puts the tables in doubt that the DDL has defined in another way than in the source.
+    /// Flags as suspect the tables that the DDL has defined differently from the upstream.
     async fn check_result(&self, connection: &mut Connection) -> Result<(), Error> {
         for change in &self.ddl.changes {
             if let Some(difference) = ddl_result::difference(connection, change).await?
@@ -261,7 +261,7 @@ impl DdlRun {
                 }
             }
             // After an exchange without validation, two partitions of the source can hold the same
-            // key. The table is already in doubt, so keep one of the rows.
+            // key. The table is already suspect, so keep one of the rows.
             if code == Some(DUPLICATE_ENTRY)
                 && self.unchecked_exchange.is_some()
                 && sql != ignoring_duplicates
@@ -278,7 +278,7 @@ impl DdlRun {
                 connection.doubts.add_at(&statement.location, DoubtCause::View, reason);
                 return Ok(false);
             }
-            // With `-repair`, the caller sets the table aside instead.
+            // With `-repair`, the caller quarantines the table instead.
             let awaits_copy =
                 connection.doubts.expects_repairs() && !connection.doubts.may_pass(&self.ddl);
             let cannot_recover =

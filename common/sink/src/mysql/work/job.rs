@@ -31,7 +31,7 @@ pub(crate) enum Job {
 }
 
 impl Job {
-    /// Runs the job. If that sets a table aside, runs it again without that table's rows.
+    /// Runs the job. If that quarantines a table, runs it again without that table's rows.
     pub(crate) async fn run(
         self,
         connection: &mut Connection,
@@ -87,7 +87,8 @@ impl Job {
     ///
     /// TiDB looks for a row in the partition where its values belong. If an exchange without
     /// validation has put the row elsewhere, an assertion fails, which must not stop the other
-    /// tables. Returns `failure` if no doubt explains it, because the destination may be corrupt.
+    /// tables. Returns `failure` if no suspect flag explains it, because the destination may be
+    /// corrupt.
     async fn run_despite_misplaced_rows(
         &self,
         connection: &mut Connection,

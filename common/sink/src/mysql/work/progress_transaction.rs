@@ -185,7 +185,7 @@ impl ProgressTransaction {
                 part.run(connection, overwrite_duplicates).await?;
             }
         }
-        // A later run skips these rows, and so would not find their doubts again.
+        // A later run skips these rows, and so would not find their suspect flags again.
         connection.doubts.save().await.map_err(RowError::Permanent)
     }
 }

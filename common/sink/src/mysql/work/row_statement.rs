@@ -87,7 +87,7 @@ pub(crate) fn is_duplicate(error: &sqlx::Error) -> bool {
 }
 
 /// Returns the statement to run instead, if `sql` has failed because a TiDB has no partition for a
-/// row of a table in doubt. Such a row was written while its partition was dropped, so the source
+/// row of a suspect table. Such a row was written while its partition was dropped, so the source
 /// does not have it either.
 pub(crate) fn without_unplaced_rows<T>(
     connection: &Connection,
@@ -106,7 +106,7 @@ pub(crate) fn without_unplaced_rows<T>(
 }
 
 /// Returns the statement to run instead of `sql`, whose row collides in a unique index of a keyless
-/// table. `None`: no doubt explains the collision.
+/// table. `None`: no suspect flag explains the collision.
 pub(crate) fn without_colliding_rows(
     connection: &Connection,
     location: &ErrorLocation,
@@ -177,7 +177,7 @@ impl SingleRowStatement {
         Ok(())
     }
 
-    /// Deletes the row that is in the way, after it is logged and the doubt is saved.
+    /// Deletes the row that is in the way, after it is logged and the suspect flag is saved.
     async fn displace(
         &self,
         connection: &mut Connection,

@@ -118,7 +118,7 @@ impl<'a> SerialWriter<'a> {
 
     async fn send(&mut self, next: &SerialBatch) -> Result<(), BatchFailure> {
         if !self.is_idle() {
-            // A later run skips these rows, and so would not find their doubts again.
+            // A later run skips these rows, and so would not find their suspect flags again.
             self.connection.doubts.save().await?;
             if next.is_empty() {
                 return Ok(self.connection.commit().await?);
