@@ -21,8 +21,8 @@ pub(crate) struct Repeats {
 
 impl Repeats {
     pub(crate) fn new(checkpoint: CommitTs, bookmark: Option<Bookmark>) -> Self {
-        // Only a bookmark at the checkpoint is usable. The two differ if the original or an
-        // operator has set the checkpoint, or if a later message was applied.
+        // Only a bookmark at the checkpoint is usable. The two differ if the Go implementation or
+        // an operator has set the checkpoint, or if a later message was applied.
         let bookmark = bookmark.filter(|bookmark| bookmark.commit_ts == checkpoint);
         let first_new_offset = bookmark.map_or(i64::MAX, |bookmark| bookmark.offset);
         Repeats { checkpoint, first_new_offset, highest: checkpoint, digests: Vec::new() }

@@ -232,7 +232,7 @@ impl EventRules {
     }
 }
 
-/// Converts the original's wildcards: `*` at the end, `?`, `[a-z]` and `[!a-z]`.
+/// Converts the Go implementation's wildcards: `*` at the end, `?`, `[a-z]` and `[!a-z]`.
 fn glob_to_regex(pattern: &str, case_sensitive: bool) -> Result<Regex, String> {
     let mut regex = String::from("^");
     let mut chars = pattern.chars().peekable();

@@ -77,7 +77,7 @@ impl Server {
         })
     }
 
-    /// Why the binlog has ended, if it stands before a doubt or a gap.
+    /// Why the binlog has ended, if it stands before a suspect table or a gap.
     pub(super) fn halt(&self) -> Option<String> {
         self.context.files.tail.borrow().halt.clone()
     }

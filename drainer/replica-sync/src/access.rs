@@ -167,13 +167,13 @@ impl Access {
         Pause::request(&self.context.pauses, Sharing::Shared).await
     }
 
-    /// The doubts that cover a table of the source, by its name or by a wildcard.
+    /// The suspect flags that cover a table of the source, by its name or by a wildcard.
     pub(super) fn doubts_about(&self, name: &QualifiedName) -> Vec<Doubt> {
         let target = self.context.settings.routes.target(name);
         self.doubts.about(&target.database, &target.table)
     }
 
-    /// Adds a doubt about a table of the source.
+    /// Adds a suspect flag for a table of the source.
     pub(super) fn add_doubt(
         &self,
         name: &QualifiedName,

@@ -9,8 +9,8 @@ use super::permission::FOUND_DIFFERENCE;
 use super::repairs::{self, Policy, Remedy};
 use crate::table_states::{Advice, TableState};
 
-/// Returns the advice for a table, or `None` if it needs no operator. `doubts` are the doubts that
-/// name the table.
+/// Returns the advice for a table, or `None` if it needs no operator. `doubts` are the suspect
+/// flags that name the table.
 pub(super) fn advise(
     access: &Access,
     state: &TableState,

@@ -193,7 +193,7 @@ impl<'a> CatchUp<'a> {
         EventStream::open_with(options, members, Start::At(self.position), filter)
     }
 
-    /// The doubts about the copy.
+    /// The suspect flags for the copy.
     pub(super) fn doubts(&self) -> Vec<Doubt> {
         self.sink.as_ref().map(|sink| sink.doubts().list()).unwrap_or_default()
     }

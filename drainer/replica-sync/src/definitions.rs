@@ -174,7 +174,7 @@ impl ObjectCreator {
         Ok(())
     }
 
-    /// A doubt for each view that the destination has refused so far.
+    /// A suspect flag for each view that the destination has refused so far.
     pub(super) fn refused_views(&self) -> Vec<Doubt> {
         let mut doubts = self.sink.doubts().list();
         doubts.retain(|doubt| doubt.cause == DoubtCause::View);

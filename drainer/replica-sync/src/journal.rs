@@ -142,7 +142,7 @@ impl Journal {
         Ok(problems)
     }
 
-    /// Like [`Journal::end`], but drops the problems. The cleanup has saved them as a doubt.
+    /// Like [`Journal::end`], but drops the problems. The cleanup has saved them as a suspect flag.
     pub(super) async fn discard(&self, name: &QualifiedName) -> Result<(), Failure> {
         self.end(name).await.map(drop)
     }

@@ -13,7 +13,7 @@ use super::journal::Selection;
 use super::{definitions, privileges};
 use crate::table_states::CopyRequest;
 
-/// Creates the selected objects that the destination lacks, and puts the new tables in doubt.
+/// Creates the selected objects that the destination lacks, and flags the new tables as suspect.
 /// `earlier` is the selection of the last run with `-source`.
 pub(super) async fn add(
     access: &Access,

@@ -56,7 +56,7 @@ impl Access {
     pub(super) fn may_repair(&self, state: &TableState, request: CompareRequest) -> bool {
         let doubts = self.doubts_about(&state.name);
         let is_wanted = request.repairs || (self.settings.repair && !state.is_lossy);
-        // A table that is set aside gets no changes, so repaired rows would not stay equal.
+        // A quarantined table gets no changes, so repaired rows would not stay equal.
         let is_set_aside = doubts.iter().any(|doubt| doubt.cause == DoubtCause::SetAside);
         is_wanted && !is_set_aside && self.protection(state, &doubts).is_none()
     }

@@ -122,7 +122,7 @@ fn names_a_table(doubt: &Doubt) -> bool {
     doubt.table != Doubt::ANY
 }
 
-/// Returns the source's name of the table in doubt, or `None` if no table is replicated into it.
+/// Returns the source's name of the suspect table, or `None` if no table is replicated into it.
 fn source_name(access: &Access, doubt: &Doubt) -> Option<QualifiedName> {
     let settings = &access.context.settings;
     let name = settings.routes.source(&QualifiedName::new(&doubt.database, &doubt.table));
@@ -132,7 +132,7 @@ fn source_name(access: &Access, doubt: &Doubt) -> Option<QualifiedName> {
     is_replicated.then_some(name)
 }
 
-/// Reviews each table that is in doubt, or has been left unequal.
+/// Reviews each table that is suspect, or has been left unequal.
 fn review_all(access: &Access, is_importing: bool) {
     let context = &access.context;
     let mut states = context.tables.lock();
@@ -216,7 +216,7 @@ pub(super) fn review(
     state.advice = advice;
 }
 
-/// Stops waiting for the copy of each table that is set aside, but no longer replicated.
+/// Stops waiting for the copy of each table that is quarantined, but no longer replicated.
 async fn leave_unselected_behind(access: &Access) -> Result<(), Failure> {
     if !access.doubts.has_tables_aside() {
         return Ok(());

@@ -134,7 +134,7 @@ fn record_verdict(
         differences.push(format!("this may be on purpose: {reason}"));
     }
     state.differences = Some((as_of, differences));
-    // A second comparison could not repair a table that is set aside, either.
+    // A second comparison could not repair a quarantined table, either.
     if may_repair || set_aside.is_some() {
         state.tried_at = state.tried_at.max(as_of);
     }
@@ -168,7 +168,8 @@ fn request_copy_within_limits(access: &Access, state: &mut TableState) {
     }
 }
 
-/// Puts the table in doubt for the differences in its state, unless they may be on purpose.
+/// Flags the table as suspect because of the differences in its state, unless they may be on
+/// purpose.
 fn add_difference(access: &Access, state: &TableState) {
     let name = &state.name;
     if let Some((as_of, _)) = state.differences

@@ -105,8 +105,8 @@ impl<'a> ComparedTable<'a> {
         Ok(comparison)
     }
 
-    /// Searches the source, because an exchange before the drainer began has left no doubt. That
-    /// takes too long for a lane. A comparison that resumes has searched already.
+    /// Searches the source, because an exchange before the drainer began has left no suspect flag.
+    /// That takes too long for a lane. A comparison that resumes has searched already.
     async fn finds_misplaced_rows(&self) -> Result<bool, Failure> {
         let queries = misplaced_row_queries(&self.table.source);
         let resumes = self.access.context.tables.with(self.name, |state| state.progress.is_some());

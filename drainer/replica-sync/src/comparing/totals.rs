@@ -211,8 +211,9 @@ fn is_copy_promising(ComparedTable { access, name, .. }: &ComparedTable<'_>) -> 
     })
 }
 
-/// Whether the replication has reached a doubt about the table that began after `as_of`. If the
-/// cause of an older one recurs, the comparison goes on, but its result does not end that doubt.
+/// Whether the replication has reached a suspect flag for the table that began after `as_of`. If
+/// the cause of an older one recurs, the comparison goes on, but its result does not end that
+/// suspect flag.
 fn has_doubt_after(
     ComparedTable { access, name, .. }: &ComparedTable<'_>,
     as_of: CommitTs,

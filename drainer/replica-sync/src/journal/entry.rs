@@ -22,7 +22,7 @@ pub(crate) struct TableCopy {
     pub(crate) stage: Stage,
     #[serde(default)]
     pub(crate) blueprint: Blueprint,
-    /// The doubts that the fill has raised. `None` until it has ended, and in format 1.
+    /// The suspect flags that the fill has raised. `None` until it has ended, and in format 1.
     #[serde(default)]
     pub(crate) fill_doubts: Option<Vec<Doubt>>,
 }

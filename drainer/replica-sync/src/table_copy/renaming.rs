@@ -75,7 +75,7 @@ pub(super) async fn run(
     }
 }
 
-/// Ends the doubts about the old table, and adds the doubts about its copy.
+/// Ends the suspect flags for the old table, and adds the suspect flags for its copy.
 async fn replace_doubts(
     context: &Context,
     copy: &TableCopy,
@@ -84,7 +84,7 @@ async fn replace_doubts(
 ) -> Result<(), Failure> {
     let doubts = context.replication.doubts();
     let QualifiedName { database, table } = &copy.target;
-    // An import may still be running. Only a later comparison ends its doubt.
+    // An import may still be running. Only a later comparison ends its suspect flag.
     let is_resolved = |doubt: &Doubt| {
         copy.request == CopyRequest::Operator
             || !matches!(doubt.cause, DoubtCause::Import | DoubtCause::Other)

@@ -27,9 +27,9 @@ const MIN_ROOM: usize = 256 << 10;
 pub(crate) struct Rounds {
     /// When the schedule last requested comparisons.
     pub(crate) scheduled_at: CommitTs,
-    /// When comparisons were last requested for the doubts that name no table.
+    /// When comparisons were last requested for the suspect flags that name no table.
     pub(crate) swept_at: CommitTs,
-    /// Whether those doubts wait for the results.
+    /// Whether those suspect flags wait for the results.
     pub(crate) is_sweeping: bool,
 }
 

@@ -61,7 +61,7 @@ pub(crate) struct TableState {
     /// Whether the destination coerced values in the last copy. Copying again would not help.
     pub(crate) is_lossy: bool,
 
-    /// When the drainer last tried to resolve a doubt about the table by a comparison.
+    /// When the drainer last tried to resolve a suspect flag for the table by a comparison.
     pub(crate) tried_at: CommitTs,
     /// When the drainer requested copies of the table by itself, within the last 24 hours.
     pub(crate) repairs: Vec<CommitTs>,
@@ -75,7 +75,7 @@ pub(crate) struct TableState {
     /// When the drainer last tried a copy in this run.
     #[serde(skip)]
     pub(crate) copy_tried_at: CommitTs,
-    /// Whether the comparison is to repair a table in doubt, so that it goes before others.
+    /// Whether the comparison is to repair a suspect table, so that it goes before others.
     #[serde(skip)]
     pub(crate) is_urgent: bool,
     /// The progress of the running copy or comparison, as a text for operators.
