@@ -18,7 +18,8 @@ pub fn activity(common: &CommonFlags, table: &str) -> String {
 pub fn restore(common: &CommonFlags, moment: CommitTs, table: Option<&str>) -> String {
     let mut request = table.map_or_else(|| of_selection(common), of_table);
     request.bounds.before = moment.to_string();
-    // SQLite needs the definition of each table, which the original's binlog files may not have.
+    // SQLite needs the definition of each table, which the Go implementation's binlog files may not
+    // have.
     let target = if common.is_files {
         Target::SqlFile(format!("before-{moment}.sql"))
     } else {

@@ -14,7 +14,7 @@ pub async fn is_source(session: &mut Session, id: ClusterId, tls: &TlsConfig) ->
     if !session.is_tidb() {
         return Some(false);
     }
-    // The original's relay log does not name its cluster.
+    // The Go implementation's relay log does not name its cluster.
     if id.0 == 0 {
         return None;
     }

@@ -34,7 +34,7 @@ pub struct Summary {
     pub elapsed: Duration,
 }
 
-/// The prefix of a note about a table in doubt.
+/// The prefix of a note about a suspect table.
 const IN_DOUBT: &str = "IN DOUBT: ";
 /// The prefix of a relay log's name in `Summary::sources`.
 const RELAY_LOG: &str = "the relay log in ";

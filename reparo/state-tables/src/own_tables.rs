@@ -9,7 +9,7 @@ use binlog_sql_client::{MAX_IDLE_SECONDS, OwnTable, Session};
 use binlog_types::CommitTs;
 
 /// One row for each undo in this database. `id` must be the first column, because `-of-undo` looks
-/// for it in the binlogs.
+/// for it in the binlogs. `take_back` holds the command that reverts the undo.
 pub const UNDO: OwnTable = OwnTable::new(
     SCHEMA,
     "undo",
@@ -20,7 +20,7 @@ pub const UNDO: OwnTable = OwnTable::new(
      skipped_changes BIGINT UNSIGNED NOT NULL, take_back MEDIUMTEXT NOT NULL",
 );
 
-/// The action log.
+/// The audit log of the changes that reparo has made to this database.
 pub const ACTIONS: OwnTable =
     OwnTable::new(SCHEMA, "actions", "id VARCHAR(64) PRIMARY KEY, action MEDIUMTEXT NOT NULL");
 
@@ -42,6 +42,10 @@ pub async fn lock_server(session: &mut Session, timeout_seconds: u32) -> Result<
 
 /// Returns the statement that upserts a marker row in [`UNDO`], for work that stores its progress
 /// elsewhere. The string arguments must not need escaping.
+///
+/// A *marker row* is written in the same transaction as the user's rows. It appears in the binlogs,
+/// where it tells readers that the transaction is reparo's and not the application's. A marker
+/// written on its own publishes a state, such as the end of a `reparo rescue`.
 pub fn mark_statement(
     session: &Session,
     id: &str,

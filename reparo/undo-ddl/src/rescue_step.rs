@@ -1,4 +1,5 @@
-//! How a DDL undo behaves differently as part of a rescue.
+//! How a DDL undo behaves differently as part of a *rescue*: a run of `reparo rescue`, which
+//! reverts all transactions and DDLs of one incident.
 
 use std::collections::BTreeMap;
 

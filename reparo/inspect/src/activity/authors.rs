@@ -70,7 +70,7 @@ pub(super) struct Search {
 }
 
 impl Search {
-    /// Files of the original drainer have a small counter in place of the start_ts.
+    /// Files of the Go drainer have a small counter in place of the start_ts.
     fn has_start_ts(&self) -> bool {
         !self.is_ddl && self.records.iter().all(|record| record.start_ts.ts().physical() > 0)
     }

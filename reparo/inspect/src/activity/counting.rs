@@ -29,7 +29,7 @@ impl Activity {
                         self.forgotten_ddls += u64::from(deletes_rows(ddl));
                     }
                     let statement = ddl.query.split_whitespace().collect::<Vec<_>>().join(" ");
-                    // The original drainer appends an extra semicolon to DDL in binlog files.
+                    // The Go drainer appends an extra semicolon to DDL in binlog files.
                     let statement = statement.trim_end_matches(';').to_owned();
                     ddls.push(DdlSummary { commit_ts: ddl.commit_ts, statement });
                 }

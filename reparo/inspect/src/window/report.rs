@@ -1,4 +1,7 @@
-//! The report of `reparo window`, as text and as JSON.
+//! The report of `reparo window`, as text and as JSON: which points in time can be restored.
+//!
+//! A restore *flags* a table as suspect (printed as `IN DOUBT`) if the binlogs may be missing some
+//! of its changes, for example after a bulk import that bypassed them.
 
 use std::fmt;
 use std::path::PathBuf;

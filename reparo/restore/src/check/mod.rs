@@ -90,8 +90,9 @@ pub async fn prove(settings: &ProveSettings, context: &Context) -> Result<ProveR
     } else {
         read_range(&range, context, &mut report, |event| expected.add_event(event)).await?;
     }
-    // Also report the tables in doubt that a restore or a drainer saved in the destination. The
-    // range does not show doubts that predate it, or that arose when the destination ran a DDL.
+    // Also report the suspect tables that a restore or a drainer saved in the destination. The
+    // range does not show suspect flags that predate it, or that arose when the destination ran a
+    // DDL.
     for (schema, checkpoint) in [(SCHEMA, "checkpoint"), ("tidb_binlog", "checkpoint")] {
         let saved = Doubts::of_checkpoint(destination, schema, checkpoint, range.feed.cluster())
             .await

@@ -44,7 +44,7 @@ impl RestoreOutput {
         Ok(RestoreOutput::Text(writer, Doubts::default()))
     }
 
-    /// Returns a shared handle to the list of tables in doubt. The list is complete after
+    /// Returns a shared handle to the list of suspect tables. The list is complete after
     /// [`RestoreOutput::finish`].
     pub(crate) fn doubts(&self) -> Doubts {
         match self {

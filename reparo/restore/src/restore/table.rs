@@ -22,7 +22,7 @@ use crate::own_tables::{DRILL, DRILL_LOCK, RESTORE, TABLE_POSITIONS};
 pub(crate) use self::row::RestoreRow;
 pub use self::row::Stage;
 
-/// The sink's tables with the checkpoint, and with the tables in doubt. Only the sink creates them.
+/// The sink's tables with the checkpoint, and with the suspect tables. Only the sink creates them.
 const CHECKPOINT: OwnTable = OwnTable::new(SCHEMA, "checkpoint", "");
 const DOUBTS_TABLE: &str = "checkpoint_doubts";
 
@@ -30,7 +30,7 @@ const DOUBTS_TABLE: &str = "checkpoint_doubts";
 /// release the lock.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What a new restore does with the list of tables in doubt that earlier restores have saved.
+/// What a new restore does with the list of suspect tables that earlier restores have saved.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SavedDoubts {
     Keep,

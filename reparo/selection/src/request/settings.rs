@@ -32,7 +32,7 @@ impl Request {
         if self.undo.options.with_ddl {
             bounds.full_backup.clear();
         }
-        // The original prints every table in the binlog files, including system tables.
+        // The Go implementation prints every table in the binlog files, including system tables.
         let system_tables = source.range.source.is_files() && source.is_for_text;
         Ok(RangeSettings {
             bounds: Bounds::resolve(&bounds, &source.time_zone)?,

@@ -1,4 +1,8 @@
 //! Moves rows from the side table into the live table, without ever modifying an existing row.
+//!
+//! This is the step of a DDL undo that restores the rows which a DROP or TRUNCATE removed. The
+//! *side table* is the staging table that holds them, and each `u64` here is a row number in it. A
+//! row that conflicts with a live row, or no longer fits its columns, stays there with a mark.
 
 use binlog_anomaly::damage::Damage;
 use binlog_catalog::names::SqlName as _;
@@ -35,6 +39,9 @@ struct Insert {
     would_change: String,
 }
 
+/// Inserts the restorable rows in batches. As a step of `reparo rescue`, which reverts a whole
+/// incident, it skips the *held* rows: those that the rescue has decided not to restore as they
+/// are.
 pub(crate) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     if !table.entry.side.exists(&mut run.server).await? {
         return Ok(());
@@ -66,7 +73,8 @@ async fn mark_reused_ids(
     let is_enforced = live.indexes.iter().any(|index| {
         index.unique && matches!(&index.columns[..], [only] if only.offset == id.live.offset)
     });
-    // Only these DDLs reset the counter.
+    // The counter restarts only after a TRUNCATE, or in an *adopted* table: one that was created
+    // under the dropped table's name.
     if is_enforced || !(matches!(table.damage, Damage::Truncated) || table.lineage.is_adopted) {
         return Ok(Vec::new());
     }

@@ -1,4 +1,5 @@
-//! Executes the statement of a group in an open transaction, and verifies its effect.
+//! Executes the statement of a group in an open transaction, and verifies its effect. A *group* is
+//! a batch of row changes in one table that compare and write the same columns.
 //!
 //! A statement modifies only the rows that are in their expected state, and a follow-up query shows
 //! which rows have their desired values. The transaction can therefore continue after a conflict,
@@ -89,6 +90,8 @@ impl GroupWriter<'_> {
         Ok(misses)
     }
 
+    /// Writes the group. If a generated column depends on the session's time zone, each row is
+    /// written in the zone that reproduces its value.
     pub(super) async fn write(&mut self, group: &GuardedGroup) -> Result<WriteOutcome, Error> {
         if !group.needs_zone() {
             return self.write_in(WriteZone::Utc, group).await;

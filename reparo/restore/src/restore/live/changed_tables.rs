@@ -21,7 +21,8 @@ const MAX_NAMES: usize = 10;
 /// What a range does to a table.
 #[derive(Debug, Default)]
 struct Changes {
-    /// The table ids that occur under this name in the range. The original's relay log has no ids.
+    /// The table ids that occur under this name in the range. The Go implementation's relay log has
+    /// no ids.
     ids: BTreeSet<TableId>,
     /// Whether the range creates the table, or renames another table to this name.
     is_created: bool,
@@ -132,7 +133,7 @@ impl ChangedTables {
         }
     }
 
-    /// Adds a DDL of the original's relay log, which has only its text.
+    /// Adds a DDL of the Go implementation's relay log, which has only its text.
     fn add_ddl_text(&mut self, ddl: &Ddl) {
         let statement = Statement::parse(&ddl.query);
         let verb = Verb::of(statement.text);

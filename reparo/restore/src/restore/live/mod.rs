@@ -76,8 +76,8 @@ pub(crate) struct LiveDataCheck {
 
 impl LiveDataCheck {
     /// Lists the destination's tables. Returns `None` if no check is needed: the restore cannot
-    /// overwrite anything, or the user allows overwriting. As in the original, restores from its
-    /// binlog files are not checked.
+    /// overwrite anything, or the user allows overwriting. As in the Go implementation, restores
+    /// from its binlog files are not checked.
     ///
     /// # Errors
     /// [`Error::SourceCluster`] if the destination is the cluster that the binlogs come from, and
@@ -159,7 +159,7 @@ impl LiveDataCheck {
             Event::Transaction(txn) => {
                 for change in &txn.changes {
                     self.note_unrenamed(&change.table.schema);
-                    // The original may have written the earlier files of a directory.
+                    // The Go implementation may have written the earlier files of a directory.
                     if !self.reads_binlog_files || has_definition(change) {
                         self.sample.add_change(txn.commit_ts, change);
                     }
@@ -197,8 +197,8 @@ impl LiveDataCheck {
         }
     }
 
-    /// Calls `note_unrenamed` for the databases in a DDL's text. The original's relay log has only
-    /// this text, and no schema changes.
+    /// Calls `note_unrenamed` for the databases in a DDL's text. The Go implementation's relay log
+    /// has only this text, and no schema changes.
     fn note_unrenamed_in_text(&mut self, ddl: &Ddl) {
         match Statement::parse(&ddl.query).subject {
             Subject::Database { name, drop: true } => self.note_unrenamed(&name),

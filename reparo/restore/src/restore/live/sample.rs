@@ -109,7 +109,7 @@ impl Sample {
 
     pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
         self.compared_tables.clear();
-        // The original's relay log has only the text of a DDL.
+        // The Go implementation's relay log has only the text of a DDL.
         if ddl.changes.is_empty()
             && let Subject::Tables(tables) = Statement::parse(&ddl.query).subject
         {

@@ -168,7 +168,7 @@ impl LoadPlan {
     }
 }
 
-/// Returns the error for a backup that only BR can load.
+/// Returns the error for a backup that only BR, TiDB's Backup & Restore tool, can load.
 async fn br_backup_error(path: &Path, settings: &RestoreSettings, session: &mut Session) -> Error {
     if !session.is_tidb() {
         let why = "BR restores only into TiDB, and the destination is another server".to_owned();
