@@ -1,7 +1,7 @@
 //! The "Now" page: whether a restore is possible, the health check findings, and the replication
 //! topology.
 //!
-//! `samples` caches the doctor's view of the cluster. `summary` renders the verdict and the
+//! `samples` caches the health checks' view of the cluster. `summary` renders the verdict and the
 //! findings, and `flow` a card for each node. Without a registry, `source` describes the binlogs
 //! instead. `tikv` is the page of a console that reads TiKV.
 
@@ -48,7 +48,7 @@ async fn page(
         let sample = samples.get_or_refresh(&doctor(&console)).await;
         let timeout_notice =
             "The console does not answer. This is the last known state of the cluster.";
-        // Each of the doctor's three steps may use up the timeout. The fourth is a margin.
+        // Each of the health checks' three steps may use up the timeout. The fourth is a margin.
         let content = refreshing(&cluster_now(&sample), timeout_notice, DEFAULT_TIMEOUT * 4);
         html! {
             @if settings.source.has_stores() || !matches!(settings.source, Source::Pumps { .. }) {

@@ -54,7 +54,7 @@ impl Scope {
     pub(crate) fn of_transactions(ids: &[RecordId]) -> Self {
         let name = |id: &RecordId| {
             if id.start_ts == StartTs::ZERO {
-                // The binlog files of the original have no start_ts.
+                // The binlog files of the Go implementation have no start_ts.
                 id.commit_ts.to_string()
             } else if ids.len() == 1 {
                 id.start_ts.to_string()

@@ -11,7 +11,7 @@ use jiff::tz::TimeZone;
 
 const DEFAULT_PD: &str = "127.0.0.1:2379";
 
-/// The flags of `binlogctl`: the original's, and ours.
+/// The flags of `binlogctl`: the Go implementation's, and ours.
 pub const PROGRAM: Program = Program {
     name: "binlogctl",
     usage: "binlogctl COMMAND [FLAGS]",
@@ -88,7 +88,7 @@ pub const PROGRAM: Program = Program {
 
 const CLUSTER: Group = Group::new("Cluster", &[]);
 
-/// Legacy flags: the flags that `-from` replaces, and the original's `-cmd`.
+/// Legacy flags: the flags that `-from` replaces, and the Go implementation's `-cmd`.
 const OLDER_NAMES: Group = Group::new("Older names", &[]).note("These work, too:");
 
 const COMMAND: Group = Group::new("Command", &[]);
@@ -203,8 +203,8 @@ impl Config {
     /// Finds out which cluster the flags name, and checks the addresses and the TLS files.
     ///
     /// # Errors
-    /// A message for the user. It uses the original's wording where the original has the same
-    /// check.
+    /// A message for the user. It uses the Go implementation's wording where the Go implementation
+    /// has the same check.
     pub fn resolve_cluster(&mut self) -> Result<(), String> {
         if !self.from.is_empty() {
             if !(self.pd_urls.is_empty() && self.cluster_dir.is_empty()) {
@@ -256,7 +256,7 @@ impl Config {
     /// PD's URLs. A `host:port` without a scheme gets `https` if TLS is set, or else `http`.
     ///
     /// # Errors
-    /// If a URL is invalid. The message uses the original's wording.
+    /// If a URL is invalid. The message uses the Go implementation's wording.
     pub(crate) fn urls(&self) -> Result<Vec<String>, String> {
         normalize_pd_urls(&self.pd_urls, Some(self.tls.is_on()))
     }

@@ -50,7 +50,7 @@ pub(super) async fn list(
     Ok(())
 }
 
-/// Describes a node as the original does, because scripts read this text.
+/// Describes a node as the Go implementation does, because scripts read this text.
 fn describe(node: &NodeStatus) -> String {
     let updated = Ts::new(node.update_ts as u64).physical() / 1000;
     let time =
@@ -116,8 +116,8 @@ pub(super) struct Answer {
     pub(super) data: serde_json::Value,
 }
 
-/// Asks a node to pause or close. Fails if the node refuses. The original ignores the node's
-/// answer.
+/// Asks a node to pause or close. Fails if the node refuses. The Go implementation ignores the
+/// node's answer.
 pub(super) async fn send_action(
     registry: &Registry,
     kind: NodeKind,
@@ -166,7 +166,7 @@ async fn refuses_connections(host: &str) -> bool {
     matches!(connected, Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused)
 }
 
-/// Tells a drainer that the table of `-table` is no longer in doubt.
+/// Tells a drainer that the table of `-table` is no longer suspect.
 pub(super) async fn trust(registry: &Registry, config: &Config) -> anyhow::Result<()> {
     ensure!(config.table.contains('.'), "name the table as the doctor does: -table DB.TABLE");
     let node = find(registry, NodeKind::Drainer, &config.node_id).await?;

@@ -111,8 +111,8 @@ impl Restore {
         if let Some(text) = unreadable_tables(state) {
             return Self::without_range(Verdict::Partly, text);
         }
-        // Reparo cannot see which binlogs an original pump has. Narrow the ranges to the safe point
-        // and the watermark that the doctor has read.
+        // Reparo cannot see which binlogs a Go pump has. Narrow the ranges to the safe point
+        // and the watermark that the health checks have read.
         let originals = state.pumps.iter().filter(|node| node.is_original());
         for pump in originals.filter_map(|node| node.server.answer.given()) {
             for range in &mut restorable.ranges {

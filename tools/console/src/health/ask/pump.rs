@@ -38,7 +38,7 @@ fn disk(metrics: &Metrics) -> Option<Disk> {
     Some(Disk { available, capacity, ..Disk::default() })
 }
 
-/// Describes a pump of the original Go version, which offers only metrics and a registry entry.
+/// Describes a pump of the Go implementation, which offers only metrics and a registry entry.
 fn original_pump(entry: &NodeStatus, metrics: &Metrics) -> Pump {
     let position = |name| CommitTs::from(Ts::compose(metrics.value(name).unwrap_or(0), 0));
     let writes =

@@ -129,7 +129,7 @@ fn check_retention(
     findings.add(Warning, "holds-gc", text, format!("Let it catch up. {if_gone}"));
 }
 
-/// Reports the tables in doubt. The finding is only a note if operators caused all doubts, by
+/// Reports the suspect tables. The finding is only a note if operators caused all of the flags, by
 /// skipping transactions or accepting gaps.
 fn check_doubts(state: &State, drainer: &str, status: &DrainerStatus, findings: &mut Findings<'_>) {
     let mut doubts: Vec<_> = status.tables_in_doubt.iter().collect();
@@ -202,7 +202,7 @@ fn check_status(state: &State, status: &DrainerStatus, findings: &mut Findings<'
         Duration::from_secs(status.unreachable.get(pump.node_id.as_str()).copied().unwrap_or(0))
     };
     let is_reached = |pump: &NodeStatus| unreachable_for(pump) <= MAX_UNREACHABLE;
-    // A pump that the doctor cannot reach either has its own finding.
+    // A pump that the health checks cannot reach either has its own finding.
     for node in state.pumps.iter().filter(|node| node.server.answer.given().is_some()) {
         let entry = &node.entry;
         if !is_reached(entry) {

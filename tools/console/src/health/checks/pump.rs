@@ -169,7 +169,7 @@ fn check_gaps(state: &State, node: &Node<Pump>, pump: &Pump, findings: &mut Find
 }
 
 /// Whether the gap is the time of an earlier pump with this name, and no drainer needs it. Every
-/// correct move from the original leaves such a gap.
+/// correct move from the Go implementation leaves such a gap.
 fn is_finished_takeover(state: &State, pump: &Pump, gap: &Gap) -> bool {
     let end = gap.range.through;
     // With `accept-loss`, the gap ends exactly when the pump begins. That is a real loss.
