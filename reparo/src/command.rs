@@ -192,6 +192,17 @@ mod tests {
     }
 
     #[test]
+    fn from_pump_is_a_main_flag() {
+        for program in [&programs::PROGRAM, &programs::RESTORE_PROGRAM] {
+            assert!(program.main_flags.iter().any(|(name, _)| *name == "-from-pump"));
+            let help = program.help();
+            let (current, older) = help.split_once("Older names:").unwrap();
+            assert!(current.contains("\n  -from-pump [HOST:PORT,…]"), "{help}");
+            assert!(!older.contains("-from-pump"), "{help}");
+        }
+    }
+
+    #[test]
     fn the_help_of_each_command_fits_a_terminal() {
         let programs = COMMAND_NAMES.map(|(_, command)| command.program());
         for program in programs.into_iter().chain([&programs::PROGRAM, &programs::RESCUE]) {

@@ -32,6 +32,9 @@ binlog_cli::settings! {
             /// drainer. s3://BUCKET/PREFIX: the archives of pumps, or binlog files. Repeat it to
             /// add the data of a dead pump to those that run.
             from: Vec<String> = list("WHERE").repeatable(),
+            /// Read directly from these pumps, as in -from-pump=HOST:PORT. Without a value: from
+            /// all pumps registered in -pd-urls or -cluster-dir.
+            from_pump: String = text("[HOST:PORT,…]").implied_value(REGISTRY),
             /// The time zone of the host whose original drainer wrote the binlog files. They have
             /// TIMESTAMPs in this zone. Default: the zone of this machine.
             archive_timezone: String = text("ZONE"),
@@ -264,8 +267,6 @@ binlog_cli::settings! {
             security: TlsConfig = listed(),
         }
         OLDER_NAMES => {
-            /// Read from these pumps. Without a value: from all pumps in the registry.
-            from_pump: String = text("[HOST:PORT,…]").implied_value(REGISTRY),
             /// Addresses of PD, which has the registry of pumps.
             pd_urls: Vec<String> = list("URL,…"),
             /// The directory of a cluster without PD.

@@ -3,10 +3,13 @@
 type Entry = (&'static str, &'static str);
 
 const FROM: Entry = ("-from pd://HOST:PORT", "The PD of your cluster, which knows the pumps.");
+const FROM_PUMP: Entry = ("-from-pump", "Read directly from the pumps of -pd-urls.");
 const START: Entry = ("-start TIME", "Start here, for example at 12:30.");
 const BEFORE: Entry = ("-before TIME", "End before this time or commit_ts.");
 const TABLE: Entry = ("-table DB.TABLE", "Only this table.");
 const DRY_RUN: Entry = ("-dry-run", "Only show what would be done.");
+
+pub(crate) const WITHOUT_COMMAND: &[Entry] = &[FROM, FROM_PUMP];
 
 pub(crate) const RESCUE: &[Entry] = &[
     ("-live mysql://…", "Your TiDB, as mysql://USER@HOST:4000."),
@@ -19,11 +22,11 @@ pub(crate) const RESCUE: &[Entry] = &[
 
 pub(crate) const RESTORE: &[Entry] = &[
     FROM,
+    FROM_PUMP,
     ("-full-backup PATH", "The backup to start from."),
     BEFORE,
     ("-into mysql://…", "The server that gets the tables."),
     ("-rename OLD:NEW", "Restore a database under another name."),
-    DRY_RUN,
 ];
 
 pub(crate) const UNDO: &[Entry] = &[

@@ -23,7 +23,7 @@ pub const PROGRAM: Program = Program {
     usage: "reparo COMMAND [FLAGS]",
     about: "Shows what happened to the rows of a TiDB cluster, and brings them back. Reads the \
             binlogs from pumps.",
-    main_flags: &[],
+    main_flags: main_flags::WITHOUT_COMMAND,
     examples: &[
         ("After an accident, begin here:", "reparo rescue -live mysql://root@tidb:4000"),
         ("When did it happen?", "reparo activity -from pd://pd:2379"),
