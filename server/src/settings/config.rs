@@ -124,7 +124,7 @@ binlog_cli::settings! {
             drain_timeout: String = text("DURATION").default("0"),
             /// The number of threads that serve connections. 0: half of the processors.
             service_threads: i64 = integer("N").default("0"),
-            /// Refuse larger requests.
+            /// The maximum size of a gRPC request. The default means unlimited.
             max_message_size: i64 = integer("BYTES").not_in_file().default("9223372036850581503"),
         }
         LOG => {

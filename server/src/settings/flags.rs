@@ -54,6 +54,12 @@ mod tests {
     }
 
     #[test]
+    fn the_help_explains_the_default_message_size() {
+        let help = Vec::from_iter(PROGRAM.help().split_whitespace().map(str::to_owned)).join(" ");
+        assert!(help.contains("means unlimited. [default: 9223372036850581503]"), "{help}");
+    }
+
+    #[test]
     fn the_configuration_reference_is_current() {
         let text = binlog_cli::markdown_reference(&[("pump", &PROGRAM)]);
         binlog_testkit::docs::check_generated("reference/configuration.md", "pump", &text);
