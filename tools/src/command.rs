@@ -90,7 +90,7 @@ impl Command {
                 Err(EarlyExit::Print(binlog_cli::version_text()))
             }
             _ => Err(EarlyExit::Usage(format!(
-                "tools: there is no command {name}. `tools help` lists all"
+                "binlog-tools: there is no command {name}. `binlog-tools help` lists all"
             ))),
         }
     }

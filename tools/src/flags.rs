@@ -1,20 +1,20 @@
-//! The flags of each command of `tools`, with their help texts.
+//! The flags of each command of `binlog-tools`, with their help texts.
 
 use binlog_cli::{Flag, Group, Program};
 
-/// `tools` without a command.
+/// `binlog-tools` without a command.
 pub(crate) const PROGRAM: Program = Program {
-    name: "tools",
-    usage: "tools COMMAND [FLAGS]",
+    name: "binlog-tools",
+    usage: "binlog-tools COMMAND [FLAGS]",
     about: "Shows what pumps and their stores contain, and plays a demo. It also contains the \
-            other programs: `tools pump` runs pump, for example.",
+            other programs: `binlog-tools pump` runs pump, for example.",
     main_flags: &[],
     examples: &[
-        ("Play the demo:", "tools playground"),
-        ("What do the pumps of a cluster hold?", "tools stat -from pd://pd:2379"),
+        ("Play the demo:", "binlog-tools playground"),
+        ("What do the pumps of a cluster hold?", "binlog-tools stat -from pd://pd:2379"),
         (
             "Show the last changes of a table:",
-            "tools dump-range -from pd://pd:2379 -table shop.orders",
+            "binlog-tools dump-range -from pd://pd:2379 -table shop.orders",
         ),
     ],
     commands: &[
@@ -41,8 +41,8 @@ pub(crate) const COMMANDS: [(&str, &Program); 5] = [
 ];
 
 pub(crate) const DUMP_RANGE: Program = Program {
-    name: "tools dump-range",
-    usage: "tools dump-range [FLAGS]",
+    name: "binlog-tools dump-range",
+    usage: "binlog-tools dump-range [FLAGS]",
     about: "Prints the changes in a range of binlogs.",
     main_flags: &[
         ("-from pd://HOST:PORT", "The PD of your cluster."),
@@ -51,7 +51,7 @@ pub(crate) const DUMP_RANGE: Program = Program {
     ],
     examples: &[(
         "The last changes of a table:",
-        "tools dump-range -from pd://pd:2379 -table shop.orders",
+        "binlog-tools dump-range -from pd://pd:2379 -table shop.orders",
     )],
     commands: &[],
     groups: &[RUNNING_PUMPS, STOPPED_PUMPS, RANGE, FILTER, OUTPUT],
@@ -59,35 +59,38 @@ pub(crate) const DUMP_RANGE: Program = Program {
 };
 
 pub(crate) const STAT: Program = Program {
-    name: "tools stat",
-    usage: "tools stat [FLAGS]",
+    name: "binlog-tools stat",
+    usage: "binlog-tools stat [FLAGS]",
     about: "Shows what each pump holds.",
     main_flags: &[("-from pd://HOST:PORT", "The PD of your cluster.")],
-    examples: &[("All pumps of a cluster:", "tools stat -from pd://pd:2379")],
+    examples: &[("All pumps of a cluster:", "binlog-tools stat -from pd://pd:2379")],
     commands: &[],
     groups: &[RUNNING_PUMPS, STOPPED_PUMPS],
     ..PROGRAM
 };
 
 pub(crate) const VERIFY: Program = Program {
-    name: "tools verify",
-    usage: "tools verify -store DIR",
+    name: "binlog-tools verify",
+    usage: "binlog-tools verify -store DIR",
     about: "Checks every checksum in a store, and names what is corrupt or missing.",
     main_flags: &[("-store DIR", "The data directory of a stopped pump.")],
-    examples: &[("The store of a stopped pump:", "tools verify -store /var/lib/tidb-binlog/pump")],
+    examples: &[(
+        "The store of a stopped pump:",
+        "binlog-tools verify -store /var/lib/tidb-binlog/pump",
+    )],
     commands: &[],
     groups: &[STOPPED_PUMPS],
     ..PROGRAM
 };
 
 pub(crate) const PLAYGROUND: Program = Program {
-    name: "tools playground",
-    usage: "tools playground [FLAGS]",
+    name: "binlog-tools playground",
+    usage: "binlog-tools playground [FLAGS]",
     about: "Plays a demo on this machine: replicates a database, destroys it, and restores it.",
     main_flags: &[("-keep", "Leave the programs running, to try more.")],
     examples: &[(
         "Keep the pumps and the drainer, to try more:",
-        "tools playground -dir play -keep",
+        "binlog-tools playground -dir play -keep",
     )],
     commands: &[],
     groups: &[DEMO, TRANSACTIONS],
@@ -95,11 +98,14 @@ pub(crate) const PLAYGROUND: Program = Program {
 };
 
 pub(crate) const WORKLOAD: Program = Program {
-    name: "tools workload",
-    usage: "tools workload -cluster-dir DIR [FLAGS]",
+    name: "binlog-tools workload",
+    usage: "binlog-tools workload -cluster-dir DIR [FLAGS]",
     about: "Writes random transactions directly to pumps, to try them out. No TiDB is needed.",
     main_flags: &[("-cluster-dir DIR", "The cluster of a playground.")],
-    examples: &[("Write for a minute:", "tools workload -cluster-dir play/cluster -seconds 60")],
+    examples: &[(
+        "Write for a minute:",
+        "binlog-tools workload -cluster-dir play/cluster -seconds 60",
+    )],
     commands: &[],
     groups: &[DATABASE, TRANSACTIONS],
     ..PROGRAM
@@ -209,6 +215,16 @@ mod tests {
         for program in COMMANDS.map(|(_, program)| program).into_iter().chain([&PROGRAM]) {
             let help = program.help();
             assert!(help.lines().all(|line| line.chars().count() <= 80), "{help}");
+        }
+    }
+
+    #[test]
+    fn the_help_uses_the_installed_name() {
+        for program in COMMANDS.map(|(_, program)| program).into_iter().chain([&PROGRAM]) {
+            let help = program.help();
+            assert!(program.name.starts_with("binlog-tools"), "{}", program.name);
+            assert!(help.contains("Usage: binlog-tools "), "{help}");
+            assert!(!help.replace("binlog-tools", "").contains("tools"), "{help}");
         }
     }
 

@@ -54,7 +54,7 @@ pub fn main(mut args: Vec<OsString>) -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            let _ = writeln!(std::io::stderr(), "tools failed: {}", error_text(&error));
+            let _ = writeln!(std::io::stderr(), "binlog-tools failed: {}", error_text(&error));
             ExitCode::FAILURE
         }
     }

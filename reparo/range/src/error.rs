@@ -46,8 +46,8 @@ pub enum Error {
     /// There is no pump to read from.
     #[error(
         "no pump to read from: the registry has none, or only offline ones. Name the pumps \
-         (-from-pump=HOST:PORT,…), or read their data directories (reparo -from DIR, tools -store \
-         DIR). Without any pump, `reparo -from tikv://PD` reads what TiKV still has"
+         (-from-pump=HOST:PORT,…), or read their data directories (reparo -from DIR, binlog-tools \
+         -store DIR). Without any pump, `reparo -from tikv://PD` reads what TiKV still has"
     )]
     NoPump,
     /// The registry lists a pump that the caller did not name.
@@ -173,8 +173,8 @@ pub enum Error {
     /// The store of one of the cluster's pumps was not given.
     #[error(
         "pump {pump} may have binlogs of the range, but is not read ({holder} last saw it at \
-         {last_seen}). Add its data directory or its archive (reparo -from DIR, tools -store DIR), \
-         or add -allow-gaps to continue without its binlogs"
+         {last_seen}). Add its data directory or its archive (reparo -from DIR, binlog-tools \
+         -store DIR), or add -allow-gaps to continue without its binlogs"
     )]
     StoreNotGiven {
         /// The store or registry that knows the pump.

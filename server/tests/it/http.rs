@@ -169,7 +169,10 @@ async fn metrics_health_and_gc() {
             binlog.contains(&format!(" commit_ts:{commit_ts} "))
                 && binlog.contains("PrewriteValue: \n")
         );
-        assert_eq!((binlog.len() > bytes, binlog.contains("tools dump-range")), (shown, !shown));
+        assert_eq!(
+            (binlog.len() > bytes, binlog.contains("binlog-tools dump-range")),
+            (shown, !shown)
+        );
     }
     pump.stop().await;
 }

@@ -25,7 +25,11 @@ pub(super) fn completion_script(
     match shell {
         Shell::Fish => script.replace(" -l ", " -o "),
         Shell::Zsh => script.replace("\n'--", "\n'-").replace("\n'*--", "\n'*-"),
-        _ => script.lines().map(bash_line).collect(),
+        _ => {
+            // Clap spells a hyphen in the program's name in two ways, so that no command matches.
+            let spelled = |hyphen: &str| program.name.replace('-', hyphen);
+            script.replace(&spelled("__subcmd__"), &spelled("__")).lines().map(bash_line).collect()
+        }
     }
 }
 

@@ -1,9 +1,9 @@
-//! `tools generate`: prints the manual pages and the shell completions of all programs, for
+//! `binlog-tools generate`: prints the manual pages and the shell completions of all programs, for
 //! packages.
 //!
-//! - `tools generate` lists the available files, one `KIND NAME` per line;
-//! - `tools generate KIND NAME` prints one file, for example `tools generate man reparo-undo` or
-//!   `tools generate bash pump`.
+//! - `binlog-tools generate` lists the available files, one `KIND NAME` per line;
+//! - `binlog-tools generate KIND NAME` prints one file, for example `man reparo-undo` or
+//!   `bash pump`.
 //!
 //! `command` converts a program's flags into a clap command, from which `completions` and
 //! `manual_page` generate their files.
@@ -46,7 +46,7 @@ pub(crate) fn run(words: &[String]) -> anyhow::Result<()> {
     match words {
         [] => stdout::print(&list()),
         [kind, name] => stdout::print(&file(kind, name)?),
-        _ => bail!("usage: tools generate [KIND NAME]"),
+        _ => bail!("usage: binlog-tools generate [KIND NAME]"),
     }
 }
 
@@ -64,7 +64,7 @@ fn list() -> String {
 }
 
 fn file(kind: &str, name: &str) -> anyhow::Result<String> {
-    let unknown_name = || format!("there is no {kind} {name}: `tools generate` lists all");
+    let unknown_name = || format!("there is no {kind} {name}: `binlog-tools generate` lists all");
     let mut programs = all_programs().into_iter();
     if kind == "man" {
         let mut pages = programs.flat_map(|known| {
@@ -89,9 +89,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn bash_completes_the_flags_of_a_program_with_a_hyphen() {
+        let call = "COMP_WORDS=(binlog-tools verify -st); COMP_CWORD=2; _binlog__tools \
+                    binlog-tools -st verify; echo \"${COMPREPLY[@]}\"";
+        let script = file("bash", "binlog-tools").unwrap() + call;
+        let output = std::process::Command::new("bash").args(["-c", &script]).output().unwrap();
+        assert_eq!(String::from_utf8(output.stdout).unwrap().trim(), "-store");
+    }
+
+    #[test]
     fn every_file_in_the_list_exists() {
         let list = list();
-        assert!(list.contains("man reparo-undo\n") && list.contains("zsh tools\n"), "{list}");
+        assert!(
+            list.contains("man reparo-undo\n") && list.contains("zsh binlog-tools\n"),
+            "{list}"
+        );
         for line in list.lines() {
             let (kind, name) = line.split_once(' ').unwrap();
             assert!(file(kind, name).unwrap().contains(name.split('-').next().unwrap()), "{line}");

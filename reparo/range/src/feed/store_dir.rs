@@ -87,7 +87,7 @@ impl StoreDir {
         let lock = ReadLock::take(&path).map_err(|_| {
             unusable(
                 "a pump is running on it: read its binlogs from the running pump (reparo -from \
-                 pd://HOST:PORT, tools -from HOST:PORT), or stop it first",
+                 pd://HOST:PORT, binlog-tools -from HOST:PORT), or stop it first",
             )
         })?;
         let store_error =

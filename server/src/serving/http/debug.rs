@@ -17,7 +17,7 @@ use crate::context::SharedContext;
 
 /// Shown instead of the rows if a transaction is too large for this endpoint.
 const ROWS_TOO_LARGE: &str =
-    "\n\n PrewriteValue: \n<more than 4 MiB: `tools dump-range` shows it, once it has committed>";
+    "\n\n PrewriteValue: \n<more than 4 MiB: `binlog-tools dump-range` shows it after the commit>";
 
 /// `GET /debug/binlog/{ts}`: shows the prewrite with this start_ts, or the commit with this
 /// commit_ts.
