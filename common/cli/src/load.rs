@@ -188,7 +188,12 @@ impl Program {
             let text_before =
                 error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             let line = text_before.split('\n').count();
-            self.config_error(format!("{path}, line {line}: {}", error.message()))
+            // A byte order mark is valid at the start of the file.
+            let line_text = text.trim_start_matches('\u{feff}').split('\n').nth(line - 1);
+            let reason = line_text
+                .and_then(describe_pasted_character)
+                .unwrap_or_else(|| error.message().to_owned());
+            self.config_error(format!("{path}, line {line}: {reason}"))
         })?;
         let mut unknown_keys = BTreeSet::new();
         self.merge_table(table, file, &mut Vec::new(), &mut unknown_keys);
@@ -311,6 +316,45 @@ impl Program {
         table.insert(name.to_owned(), value);
         Ok(())
     }
+}
+
+/// Describes the first Unicode space, invisible character or typographic quote in a line of TOML.
+/// Skips strings and comments, where these are valid and may be part of a password.
+fn describe_pasted_character(line: &str) -> Option<String> {
+    const USE_SPACE: &str = "Replace it with an ordinary space";
+    let mut open_quote = None;
+    let mut characters = line.chars();
+    while let Some(character) = characters.next() {
+        if let Some(quote) = open_quote {
+            if character == quote {
+                open_quote = None;
+            } else if quote == '"' && character == '\\' {
+                characters.next();
+            }
+            continue;
+        }
+        let (name, remedy) = match character {
+            '#' => return None,
+            '"' | '\'' => {
+                open_quote = Some(character);
+                continue;
+            }
+            '\u{a0}' | '\u{202f}' => ("a non-breaking space", USE_SPACE),
+            '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => {
+                ("an invisible character", "Delete it, or retype the line")
+            }
+            '\u{ab}' | '\u{bb}' | '\u{2018}'..='\u{201f}' => {
+                ("a typographic quote", "Use straight quotes (\" or ')")
+            }
+            _ if character.is_whitespace() && !character.is_ascii() => {
+                ("a Unicode space", USE_SPACE)
+            }
+            _ => continue,
+        };
+        let code = u32::from(character);
+        return Some(format!("found {name} (U+{code:04X}), which is not valid here. {remedy}"));
+    }
+    None
 }
 
 /// Reads a configuration file, which may be a pipe.

@@ -198,6 +198,26 @@ fn no_error_shows_a_password() {
 }
 
 #[test]
+fn a_pasted_character_is_named_without_its_line() {
+    for (text, expected) in [
+        ("gc\u{a0}= 'secret'\n", "line 1: found a non-breaking space (U+00A0)"),
+        ("\ngc =\u{a0}'secret'\n", "line 2: found a non-breaking space (U+00A0)"),
+        ("gc = 'secret'\u{3000}\n", "line 1: found a Unicode space (U+3000)"),
+        ("\u{200b}gc = 'secret'\n", "line 1: found an invisible character (U+200B)"),
+        ("gc = \u{201c}secret\u{201d}\n", "line 1: found a typographic quote (U+201C)"),
+        // In strings and comments, these characters do not cause the error.
+        ("gc = 'secret\u{a0}\n", "line 1: "),
+        ("gc = secret # \u{a0}\n", "line 1: "),
+    ] {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        file.write_all(text.as_bytes()).unwrap();
+        let error = fatal(load(&["-config", file.path().to_str().unwrap()]).unwrap_err());
+        assert!(error.contains(expected) && !error.contains("secret"), "{error}");
+        assert_eq!(error.contains("U+"), expected.contains("U+"), "{error}");
+    }
+}
+
+#[test]
 fn what_is_of_use_to_others_only_is_refused_on_the_command_line() {
     let program = Program { flags_of_other_commands: &[&[("gc", "belongs to others")]], ..PROGRAM };
     let load = |args: &[&str], env: Option<&str>| {
