@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_hints::suggestions;
 use binlog_object_store::Location;
@@ -101,9 +102,9 @@ async fn write_backup(
         ..BackupReport::default()
     };
     tracing::info!(
-        "backing up {} tables with about {expected_rows} rows. They take {} in the database, and \
-         less in the backup, which is compressed",
-        tables.len(),
+        "backing up {} with about {expected_rows} rows: {} in the database, and less in the \
+         backup, which is compressed",
+        counted(tables.len(), "table"),
         ByteSize(expected_bytes)
     );
     if settings.dry_run {
@@ -135,13 +136,17 @@ impl fmt::Display for BackupReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let directory = self.directory.display();
         if self.is_dry_run {
-            return write!(f, "{directory} would have {} tables; nothing was written", self.tables);
+            return write!(
+                f,
+                "{directory} would have {}; nothing was written",
+                counted(self.tables, "table")
+            );
         }
         writeln!(
             f,
-            "{directory} has {} tables with {} rows, {}, written in {:.1} s",
-            self.tables,
-            self.rows,
+            "{directory} has {} with {}, {}, written in {:.1} s",
+            counted(self.tables, "table"),
+            counted(self.rows, "row"),
             ByteSize(self.bytes),
             self.elapsed.as_secs_f64()
         )?;

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use binlog_catalog::{ChangeKind, Chunk, Event};
+use binlog_cli::text::counted;
 use binlog_types::RecordId;
 
 /// Numbers of changed rows.
@@ -74,11 +75,11 @@ impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} transactions with {} rows ({}), {} DDL statements",
-            self.transactions,
-            self.rows.total(),
+            "{} with {} ({}), {}",
+            counted(self.transactions, "transaction"),
+            counted(self.rows.total(), "row"),
             self.rows,
-            self.ddls
+            counted(self.ddls, "DDL statement")
         )
     }
 }
@@ -89,6 +90,16 @@ mod tests {
     use binlog_types::{CommitTs, SchemaVersion, StartTs};
 
     use super::*;
+
+    #[test]
+    fn a_count_of_one_is_singular() {
+        let mut counts = Counts { transactions: 1, ddls: 1, ..Counts::default() };
+        counts.rows.deleted = 1;
+        assert_eq!(
+            counts.to_string(),
+            "1 transaction with 1 row (0 inserted, 0 updated, 1 deleted), 1 DDL statement"
+        );
+    }
 
     #[test]
     fn a_transaction_in_chunks_counts_once() {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use binlog_catalog::names::SqlName as _;
+use binlog_cli::text::counted;
 use binlog_cluster::{NodeKind, NodeStatus, Registry};
 use binlog_status_page::TableReport;
 use binlog_types::{CommitTs, local_time};
@@ -42,7 +43,7 @@ pub(super) async fn copy(registry: &Registry, config: &Config) -> anyhow::Result
         let notes = table.notes.iter().filter(|_| problem.is_none());
         print(&table, &result, notes.chain(advice))?;
     }
-    ensure!(failed == 0, "{failed} of {} tables were not copied", names.len());
+    ensure!(failed == 0, "{failed} of {} could not be copied", counted(names.len(), "table"));
     Ok(())
 }
 
@@ -91,7 +92,7 @@ pub(super) async fn compare(registry: &Registry, config: &Config) -> anyhow::Res
         "Tables: {equal} equal, {repaired} repaired, {differing} different, {failed} not compared."
     )?;
     ensure!(repaired + differing == 0, Differs);
-    ensure!(failed == 0, "{failed} of {} tables could not be compared", names.len());
+    ensure!(failed == 0, "{failed} of {} could not be compared", counted(names.len(), "table"));
     Ok(())
 }
 

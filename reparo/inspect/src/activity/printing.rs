@@ -7,6 +7,7 @@ use std::{fmt, fs};
 
 use binlog_anomaly::Undone;
 use binlog_anomaly::incidents::Incident;
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_render::csv_field;
 use binlog_runner::counts::RowCounts;
@@ -230,10 +231,8 @@ fn write_group(f: &mut fmt::Formatter<'_>, group: &UpdateGroup) -> fmt::Result {
     let UpdateGroup { table, columns, rows, transactions, first, last, example, .. } = group;
     let mark = if group.is_new { "NEW" } else { "" };
     let state = accidents::undone_suffix(group.undone);
-    writeln!(
-        f,
-        "  {mark:3} {table}  {columns}: {rows} rows in {transactions} transactions{state}"
-    )?;
+    let (rows, transactions) = (counted(*rows, "row"), counted(*transactions, "transaction"));
+    writeln!(f, "  {mark:3} {table}  {columns}: {rows} in {transactions}{state}")?;
     writeln!(f, "        first {}, last {}", local_time(first.ts()), local_time(last.ts()))?;
     writeln!(f, "        {example}")
 }

@@ -88,8 +88,8 @@ impl Verdict {
         for (table, rows) in report.tables.iter().filter(|(_, rows)| rows.deleted > 0) {
             self.deleted_rows += rows.deleted;
             let mut note = format!(
-                "{table}: deleted {} rows, which tidb_binlog_reparo.undo_rows_1 keeps",
-                rows.deleted
+                "{table}: deleted {}, which tidb_binlog_reparo.undo_rows_1 keeps",
+                counted(rows.deleted, "row")
             );
             if rows.inserted > 0 {
                 note += ". An updated row with another key, or without one, is deleted and \
@@ -211,6 +211,13 @@ mod tests {
     use super::*;
 
     /// Plans store the digest, so a change would reopen closed incidents.
+    #[test]
+    fn one_row_is_singular_in_the_last_line() {
+        let verdict = Verdict { returned_rows: 1, left_rows: 1, ..Verdict::default() };
+        let line = verdict.last_line();
+        assert!(line.ends_with(": 1 row came back in this run, and 1 is left."), "{line}");
+    }
+
     #[test]
     fn the_digest_of_a_dismissal_is_frozen() {
         let differences = vec!["a gap".to_owned(), "1 rows\n  such as v = 1".to_owned()];

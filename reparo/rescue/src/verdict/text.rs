@@ -111,12 +111,13 @@ impl Verdict {
             Subject::Part => "The selected part of the incident",
             Subject::Revert => "The rescue",
         };
+        let was = if *returned_rows == 1 { "was" } else { "were" };
         let fate = match self.deleted_rows > 0 {
-            _ if self.subject == Subject::Revert => "were changed",
-            true => "came back or were deleted",
-            false => "came back",
+            _ if self.subject == Subject::Revert => format!("{was} changed"),
+            true => format!("came back or {was} deleted"),
+            false => "came back".to_owned(),
         };
-        let done = format!("{returned_rows} rows {fate} in this run");
+        let done = format!("{} {fate} in this run", counted(*returned_rows, "row"));
         match left_rows {
             _ if let count @ 1.. = self.dismissed.len() => {
                 format!("{what} is closed: {done}. You dismissed {}.", counted(count, "finding"))
@@ -126,6 +127,7 @@ impl Verdict {
             }
             _ if self.is_complete() => format!("{what} is undone: {done}."),
             0 => format!("{what} is NOT fully undone: {done}, but see above."),
+            1 => format!("{what} is NOT fully undone: {done}, and 1 is left."),
             _ => format!("{what} is NOT fully undone: {done}, and {left_rows} are left."),
         }
     }

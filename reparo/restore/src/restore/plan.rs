@@ -6,6 +6,7 @@ use std::fmt;
 use std::time::Duration;
 
 use binlog_catalog::{ChangeKind, Chunk, Event, Row, Transaction, Value};
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_range::{CheckedRange, RangeSettings};
 use binlog_runner::Context;
@@ -241,10 +242,12 @@ impl fmt::Display for Plan {
         }
         writeln!(f, "read from {}", summary.sources.join(", "))?;
         writeln!(f, "{}, {} skipped", summary.counts, summary.counts.skipped)?;
-        writeln!(f, "{} of values in {} table(s)", ByteSize(self.value_bytes), self.tables.len())?;
+        let tables = counted(self.tables.len(), "table");
+        writeln!(f, "{} of values in {tables}", ByteSize(self.value_bytes))?;
         if let Some((commit_ts, rows)) = self.largest_transaction {
             let time = local_time(commit_ts.ts());
-            writeln!(f, "largest transaction: {rows} rows at commit_ts {commit_ts} ({time})")?;
+            let rows = counted(rows, "row");
+            writeln!(f, "largest transaction: {rows} at commit_ts {commit_ts} ({time})")?;
         }
         self.write_tables(f)?;
         self.write_ddls(f)?;
@@ -283,7 +286,8 @@ impl Plan {
             let total = rows.total();
             let size = ByteSize(*value_bytes);
             let percent = total as f64 * 100.0 / all_rows;
-            writeln!(f, "  {name}: {total} rows, {percent:.0} % ({rows}), {size}")?;
+            let total = counted(total, "row");
+            writeln!(f, "  {name}: {total}, {percent:.0} % ({rows}), {size}")?;
         }
         if tables.len() > MAX_TABLE_LINES {
             writeln!(f, "  and {} more", tables.len() - MAX_TABLE_LINES)?;

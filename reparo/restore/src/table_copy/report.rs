@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use binlog_cli::text::counted;
 use binlog_types::{CommitTs, Doubt, SourceGap, local_time};
 
 /// A copied table.
@@ -59,7 +60,7 @@ impl fmt::Display for TableCopyReport {
             if self.is_dry_run {
                 writeln!(f, "{copy} would be {source} {moment}")?;
             } else {
-                writeln!(f, "{copy} is {source} {moment}: {rows} rows")?;
+                writeln!(f, "{copy} is {source} {moment}: {}", counted(*rows, "row"))?;
             }
         }
         match (self.moment, self.reads_moment) {

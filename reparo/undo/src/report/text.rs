@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use binlog_cli::text::counted;
 use binlog_hints::loss::Loss;
 use binlog_runner::counts::RowCounts;
 use binlog_types::{CommitTs, local_time};
@@ -55,26 +56,26 @@ impl fmt::Display for UndoReport {
             }
         }
         for (table, RowCounts { inserted, updated, deleted }) in &self.tables {
+            let deleted = counted(*deleted, "row");
             if self.is_committed {
                 writeln!(
                     f,
-                    "  {table}: {deleted} rows deleted, {updated} updated, {inserted} inserted \
-                     again"
+                    "  {table}: {deleted} deleted, {updated} updated, {inserted} inserted again"
                 )?;
             } else {
                 writeln!(
                     f,
-                    "  {table}: {deleted} rows to delete, {updated} to update, {inserted} to \
-                     insert again"
+                    "  {table}: {deleted} to delete, {updated} to update, {inserted} to insert \
+                     again"
                 )?;
             }
         }
         if self.skipped_before > 0 {
             writeln!(
                 f,
-                "  of these, {} rows were skipped before the undo was interrupted: somebody else \
-                 had changed them",
-                self.skipped_before
+                "  of these, the undo skipped {} before it was interrupted, because of changes by \
+                 others",
+                counted(self.skipped_before, "row")
             )?;
         }
         if self.is_reversal && self.tables.values().any(|rows| rows.deleted > rows.inserted) {
@@ -84,8 +85,10 @@ impl fmt::Display for UndoReport {
                  count among the rows that \"come back\""
             )?;
         }
-        if self.unchanged_rows > 0 {
-            writeln!(f, "{} rows are already as they were before", self.unchanged_rows)?;
+        match self.unchanged_rows {
+            0 => {}
+            1 => writeln!(f, "1 row is already as it was before")?,
+            rows => writeln!(f, "{rows} rows are already as they were before")?,
         }
         if let rows @ 1.. = self.rows_reset_by_others {
             writeln!(

@@ -91,7 +91,7 @@ pub(super) fn formats(site: &mut Site) -> Result<()> {
         case.run(
             &format!("{command} -counters shop.t.n"),
             1,
-            &format!("{returned} rows came back in this run, and 1 are left"),
+            &format!("{returned} rows came back in this run, and 1 is left"),
         )?;
     }
     case.expect("SELECT n FROM t WHERE id < 6", "470 400 50 501 500")?;
@@ -313,7 +313,7 @@ pub(super) fn doubtful_end(site: &mut Site) -> Result<()> {
     let id = group
         .and_then(|line| line.split_whitespace().next())
         .context(case.user.transcript.clone())?;
-    case.run(&format!("{command} -also {id} -except others"), 0, "is undone: 1 rows")?;
+    case.run(&format!("{command} -also {id} -except others"), 0, "is undone: 1 row ")?;
     case.expect("SELECT COUNT(*), MAX(id) FROM t", "99 99")
 }
 
@@ -327,7 +327,7 @@ pub(super) fn columns_and_then_a_schema_load(site: &mut Site) -> Result<()> {
     let mut case =
         Case::new(site, &format!("{create}; INSERT t $ROWS i, i, i, i FROM n"), &accident)?;
     let command = case.newest("")? + " -yes";
-    case.run(&command, 1, "are left")?;
+    case.run(&command, 1, " left")?;
     case.expect("SELECT * FROM t WHERE id < 3", "1 NULL NULL NULL 2 2 0 2")?;
     case.expect("SELECT SUM(v = id), SUM(w = id) FROM t", "99 98")
 }

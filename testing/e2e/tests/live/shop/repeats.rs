@@ -116,7 +116,7 @@ pub(super) fn hidden_rescue_without_a_key(site: &mut Site) -> Result<()> {
     let whole = case.newest("")? + " -yes";
     case.sql("DELETE FROM lost WHERE n = 1")?;
     case.run(&format!("{whole} -table shop.lost -where 'n <= 2'"), 0, "is undone: 2 rows")?;
-    case.run(&format!("{whole} -table shop.added -where 'n = 1'"), 0, "is undone: 1 rows")?;
+    case.run(&format!("{whole} -table shop.added -where 'n = 1'"), 0, "is undone: 1 row ")?;
     case.sql("DELETE FROM lost WHERE n = 2; INSERT added VALUES (1)")?;
     case.run(&whole, 0, "is undone: 197 rows")?;
     case.expect("SELECT n FROM added", "1")?;

@@ -116,7 +116,7 @@ pub(super) fn children_of_a_deleted_parent(site: &mut Site) -> Result<()> {
     let accident = "TRUNCATE c; INSERT c VALUES (1, 3), (61, 3); DELETE FROM p WHERE id = 1";
     let mut case = Case::new(site, FAMILY, accident)?;
     let command = case.newest("")? + " -yes";
-    case.run(&command, 1, "39 rows came back in this run, and 1 are left")?;
+    case.run(&command, 1, "39 rows came back in this run, and 1 is left")?;
     for _ in 0..2 {
         case.run(&format!("{command} -new-ids shop.c"), 0, "60 rows of shop.c do NOT return")?;
         case.expect(
@@ -146,7 +146,7 @@ pub(super) fn older_than_a_left_row(site: &mut Site) -> Result<()> {
         CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT, v INT); INSERT t VALUES (1, 7)";
     let mut case = Case::new(site, TABLE, accident)?;
     let commands = case.user.list("")?;
-    case.run(&format!("{} -yes", commands[0]), 1, "and 1 are left")?;
+    case.run(&format!("{} -yes", commands[0]), 1, "and 1 is left")?;
     case.run(&format!("{} -yes", commands[1]), 0, "The incident is undone: 99 rows")?;
     case.expect(SUMS, "100 99")
 }
@@ -184,7 +184,7 @@ pub(super) fn answer_of_a_part(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, TABLE, "UPDATE t SET v = v + 100")?;
     let command = case.newest("")? + " -yes";
     case.sql("UPDATE t SET v = v + 3 WHERE id = 1")?;
-    case.run(&format!("{command} -table shop.t -where id=1 -counters shop.t.v"), 0, "1 rows")?;
+    case.run(&format!("{command} -table shop.t -where id=1 -counters shop.t.v"), 0, "1 row")?;
     case.run(&command, 0, "The incident is undone: 99 rows")?;
     case.expect("SELECT SUM(v) FROM t", "5053")
 }
@@ -219,7 +219,7 @@ pub(super) fn large_rows(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, &tables, "DELETE FROM t")?;
     let command = case.newest("")?;
     case.sql("INSERT t VALUES (1, 7, NULL)")?;
-    case.run(&format!("{command} -yes"), 1, "99 rows came back in this run, and 1 are left")?;
+    case.run(&format!("{command} -yes"), 1, "99 rows came back in this run, and 1 is left")?;
     let revert = format!("{} -revert {} -yes", case.user.first_command, id_in(&command)?);
     case.run(&revert, 0, "has 99 deleted rows")?;
     let saved = "SELECT SUM(LENGTH(statement)) > 6600000 FROM tidb_binlog_reparo.undo_rows_1";
@@ -231,7 +231,7 @@ pub(super) fn chance(site: &mut Site) -> Result<()> {
     let command = case.newest("")? + " -yes";
     case.sql("UPDATE t SET v = v - 1 WHERE id = 1")?;
     case.run(&command, 1, "-counters shop.t.v\n")?;
-    case.run(&format!("{command} -counters shop.t.v"), 0, "1 rows")?;
+    case.run(&format!("{command} -counters shop.t.v"), 0, "1 row")?;
     case.expect("SELECT SUM(v) FROM t", "5049")
 }
 
