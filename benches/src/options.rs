@@ -46,10 +46,10 @@ pub(crate) struct Options {
     #[arg(long, value_enum, default_value = "sysbench")]
     pub(crate) payload: PayloadKind,
     /// Run the list of benchmarks this many times, and print the median and the range of each
-    /// figure. Without --db, each round starts with an empty directory.
+    /// result. Without --db, each round starts with an empty directory.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rounds: u32,
-    /// Sorted files and index files that `age` fabricates. The default stands for 2 TB.
+    /// SST files and index files that `age` fabricates. The default corresponds to 2 TB.
     #[arg(long, default_value_t = 60_000)]
     pub(crate) old_files: u64,
     /// Let `age` really write and index its old files, with 64 MiB each.
@@ -62,8 +62,8 @@ pub(crate) struct Options {
     /// one [default: one for each writer; soak has two]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub(crate) connections: usize,
-    /// Transactions that arrive in a second, for grpcwrite and soak. A latency then counts from the
-    /// moment when the write was due [default: grpcwrite sends at once; soak takes half of that]
+    /// Arrival rate in txn/s, for grpcwrite and soak. Latency is then measured from a write's
+    /// scheduled start [default: grpcwrite sends at once; soak takes half of that]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) rate: Option<u64>,
     /// Seed of the random payloads and positions.
@@ -72,7 +72,7 @@ pub(crate) struct Options {
     /// Directory for the data, kept at the end [default: a temporary directory, deleted at the end]
     #[arg(long)]
     pub(crate) db: Option<PathBuf>,
-    /// Address of the pump that the grpc benchmarks measure: ours or the original.
+    /// Address of the pump that the grpc benchmarks measure: ours or the Go implementation.
     #[arg(long, default_value = "127.0.0.1:8250")]
     pub(crate) addr: String,
     /// Cluster id of that pump.
@@ -86,7 +86,7 @@ pub(crate) struct Options {
     /// --addr, --cluster-id and --pid.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) pump: Option<PathBuf>,
-    /// Print one JSON object for each benchmark, with figures for each second.
+    /// Print one JSON object for each benchmark, with per-second results.
     #[arg(long)]
     pub(crate) json: bool,
     /// Write plots as SVG files into this directory: the latencies of all benchmarks, and the rate
@@ -107,8 +107,8 @@ pub(crate) struct Options {
     /// catch-up and tpcc.
     #[arg(long, value_name = "DIR")]
     pub(crate) original: Option<PathBuf>,
-    /// Round trips to the destination in milliseconds, for tpcc, lag-far and far, or to the pump,
-    /// for grpclarge. Ratios refer to the first one.
+    /// Round-trip times to the downstream in milliseconds, for tpcc, lag-far and far, or to the
+    /// pump, for grpclarge. Ratios refer to the first one.
     #[arg(long, value_delimiter = ',', default_value = "0,20", value_parser = millis)]
     pub(crate) round_trip: Vec<Duration>,
     /// Rows in a statement of the drainer, reparo and the raw loader.

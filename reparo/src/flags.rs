@@ -27,16 +27,16 @@ binlog_cli::settings! {
     pub struct Flags {
         SOURCE => {
             /// pd://HOST:PORT: all pumps that are registered in this PD. tikv://HOST:PORT, also
-            /// with the address of PD: the last minutes from TiKV itself, without any pump. A
-            /// directory: the data of a stopped pump, an embedded cluster, or the binlog files of a
-            /// drainer. s3://BUCKET/PREFIX: the archives of pumps, or binlog files. Repeat it to
-            /// add the data of a dead pump to those that run.
+            /// PD's address: recent changes directly from TiKV, without a pump. A directory: the
+            /// data of a stopped pump, an embedded cluster, or the binlog files of a drainer.
+            /// s3://BUCKET/PREFIX: the archives of pumps, or binlog files. Repeat it to add the
+            /// data of a dead pump to the running ones.
             from: Vec<String> = list("WHERE").repeatable(),
             /// Read directly from these pumps, as in -from-pump=HOST:PORT. Without a value: from
             /// all pumps registered in -pd-urls or -cluster-dir.
             from_pump: String = text("[HOST:PORT,…]").implied_value(REGISTRY),
-            /// The time zone of the host whose original drainer wrote the binlog files. They have
-            /// TIMESTAMPs in this zone. Default: the zone of this machine.
+            /// The time zone of the TIMESTAMPs in binlog files written by the Go drainer, which is
+            /// that of its host. Default: the zone of this machine.
             archive_timezone: String = text("ZONE"),
             /// The directory for temporary files, for example of large transactions. Default: the
             /// system's.
@@ -47,10 +47,10 @@ binlog_cli::settings! {
             start: String = text("TIME"),
             /// Stop after this point in time or transaction.
             stop: String = text("TIME"),
-            /// Stop before this point in time or transaction. `latest`: take everything there is.
+            /// Stop before this point in time or transaction. `latest`: read all available binlogs.
             before: String = text("TIME"),
-            /// The time zone of TIMEs without one, and of all times that people read: UTC, +08:00
-            /// or Europe/Berlin. Default: the zone of this machine.
+            /// The time zone of TIMEs without one, and of displayed times: UTC, +08:00 or
+            /// Europe/Berlin. Default: the zone of this machine.
             time_zone: String = text("ZONE"),
             /// Start where this full backup ends: a directory of `reparo backup`, Dumpling or
             /// mydumper, BR's `backupmeta`, or a dump by mysqldump --master-data. `reparo restore`
@@ -63,8 +63,8 @@ binlog_cli::settings! {
             allow_gaps: bool = switch(),
         }
         SEARCH => {
-            /// Only the changes whose old or new values contain this text, in any letter case.
-            /// Masked columns are not searched.
+            /// Only the changes whose old or new values contain this text, ignoring case. Masked
+            /// columns are not searched.
             find: String = text("TEXT"),
         }
         INCIDENT => {
@@ -72,12 +72,12 @@ binlog_cli::settings! {
             incident: String = text("ID,…"),
             /// These groups of the plan are mistakes, too.
             also: Vec<String> = list("GROUP,…").repeatable(),
-            /// Keep these groups of the plan. `others` answers all open questions: it takes the
-            /// incident back as it is listed, and keeps the rest. A commit_ts keeps that
-            /// transaction, even if the rest of its group is reverted.
+            /// Keep these groups of the plan. `others` answers all open questions: it undoes the
+            /// incident as listed, and keeps the rest. A commit_ts keeps that transaction, even if
+            /// the rest of its group is reverted.
             except: Vec<String> = list("GROUP,…").repeatable(),
-            /// Make the groups from the binlogs up to here. A plan prints it, so that its groups
-            /// stay as you have seen them.
+            /// Build the groups from the binlogs up to this TSO. A plan prints this flag so that
+            /// its groups stay the same when you rerun it.
             as_of: i64 = integer("TSO").default("0"),
             /// How many ordinary groups to show. 0: ten in a list, and three in a plan.
             groups: i64 = integer("N").default("0"),
@@ -86,18 +86,18 @@ binlog_cli::settings! {
             /// Close the incident although its verdict has findings. Check each one first. The
             /// verdict prints this flag, and its value covers only those findings.
             dismiss: String = text("DIGEST"),
-            /// Take back the rows of the rescue of these incidents, after asking. This drops no
+            /// Revert the row changes of these incidents' rescue, after confirmation. This drops no
             /// table or column.
             revert: String = text("ID,…"),
-            /// Run the plan without asking.
+            /// Run the plan without confirmation.
             yes: bool = switch(),
-            /// Your application only adds to these columns. If they have changed since the
-            /// incident, they get now + before - after.
+            /// Treat these columns as counters: reverse the incident's delta and keep later
+            /// increments.
             counters: Vec<String> = list("DB.TABLE.COLUMN,…").repeatable(),
-            /// What your application has written into these columns since the incident is right. It
-            /// stays, and the other columns of such rows come back.
+            /// Keep the values written to these columns since the incident, and restore the other
+            /// columns of those rows.
             keep_newer: Vec<String> = list("DB.TABLE.COLUMN,…").repeatable(),
-            /// Old rows of these tables get new ids if newer rows have taken theirs.
+            /// Assign new IDs to restored rows of these tables if their old IDs have been reused.
             new_ids: Vec<String> = list("DB.TABLE,…").repeatable(),
         }
         DRILL => {
@@ -109,7 +109,7 @@ binlog_cli::settings! {
             metrics: PathBuf = text("FILE"),
         }
         TABLES => {
-            /// Only these databases. * stands for any text, ? for any character.
+            /// Only these databases. * matches any text, ? any character.
             db: Vec<String> = list("DB,…").repeatable(),
             /// Only these tables, for example 'shop.*'.
             table: Vec<String> = list("DB.TABLE,…").repeatable(),
@@ -136,17 +136,17 @@ binlog_cli::settings! {
             changed: String = text("COLUMN,…"),
         }
         DDL => {
-            /// Take back the DDL of -txn in the database of -into: DROP COLUMN, TRUNCATE, DROP
-            /// TABLE, DROP DATABASE or DROP PARTITION. What was written since stays. The data comes
-            /// from TiKV's old versions, or from -full-backup and the binlogs after it.
+            /// Undo the DDL of -txn in the database of -into: DROP COLUMN, TRUNCATE, DROP TABLE,
+            /// DROP DATABASE or DROP PARTITION. Later writes are kept. The data comes from TiKV's
+            /// MVCC history, or from -full-backup and the binlogs after it.
             with_ddl: bool = switch(),
         }
         CONFLICTS => {
-            /// Take back only the columns that an UPDATE changed. Later changes of other columns
-            /// stay, and are no conflict.
+            /// Undo only the columns that an UPDATE changed. Later changes to other columns are
+            /// kept and do not conflict.
             by_column: bool = switch(),
-            /// Also take back, as a whole, the later transactions that changed the same rows, and
-            /// those that depend on them. With -by-column: the same values.
+            /// Also undo, in full, the later transactions that changed the same rows, and those
+            /// that depend on them. With -by-column: the same values.
             with_dependents: bool = switch(),
             /// Also undo rows that changed again later. Those later changes are lost.
             overwrite: bool = switch(),
@@ -163,9 +163,9 @@ binlog_cli::settings! {
             /// In a database: check all rows, then commit after this many. 0: all rows in one
             /// transaction, which TiDB refuses above 1 GiB (before version 6.5: 100 MiB).
             batch: i64 = integer("ROWS").default("0"),
-            /// With -batch: change at most this many rows a second. 0: no limit.
+            /// With -batch: change at most this many rows per second. 0: no limit.
             rate: i64 = integer("ROWS").default("0"),
-            /// Take back an earlier undo: select only the changes that it made. In TiDB, each undo
+            /// Revert an earlier undo: select only the changes that it made. In TiDB, each undo
             /// prints the command with this flag.
             of_undo: String = text("ID"),
         }
@@ -190,11 +190,11 @@ binlog_cli::settings! {
             /// mysql://USER@HOST:PORT (also MariaDB and TiDB) or sqlite:FILE. The password is in
             /// $Reparo_DEST_DB_PASSWORD, or in the configuration file.
             into: String = text("DATABASE"),
-            /// An option file of the mysql client, such as ~/.my.cnf. It gives -live and -into the
-            /// user, password, port and TLS that no other setting names.
+            /// An option file of the mysql client, such as ~/.my.cnf. It supplies the default user,
+            /// password, port and TLS options for -live and -into.
             defaults_file: String = text("FILE"),
-            /// The form of the output: text, sql, json, csv, or csv-excel for spreadsheets. look
-            /// and diff also write parquet, into the directory of -out. activity, check and actions
+            /// The output format: text, sql, json, csv, or csv-excel for spreadsheets. look and
+            /// diff also write parquet, into the directory of -out. activity, check and actions
             /// write text or json. Default: text.
             format: String = text("FORMAT"),
             /// Write to this new file, or backup directory. A directory can be s3://BUCKET/PREFIX.
@@ -202,13 +202,13 @@ binlog_cli::settings! {
             out: PathBuf = text("PATH"),
             /// Only show what would be done.
             dry_run: bool = switch(),
-            /// Restore databases under other names, beside the live data.
+            /// Restore databases under other names, alongside the live data.
             rename: Vec<String> = list("OLD:NEW,…"),
             /// The server for which -format sql writes DDL: mariadb, mysql or tidb.
             sql_dialect: String = text("DIALECT").default("mariadb"),
-            /// Connections that work in parallel.
+            /// The number of parallel connections.
             worker_count: i64 = integer("N").name("c").default("16"),
-            /// Rows in one statement at the destination.
+            /// The maximum rows per downstream statement.
             txn_batch: i64 = integer("ROWS").default("20"),
             /// The `[dest-db]` section.
             dest_db: Option<DestDb> = section::<DestDb>(),
@@ -216,10 +216,10 @@ binlog_cli::settings! {
             live_db: Option<LiveDb> = section::<LiveDb>(),
         }
         RESTORE => {
-            /// Restore even if somebody changed rows in the destination. Those changes are lost.
+            /// Restore even if rows were modified in the downstream. Those changes are lost.
             overwrite_live: bool = switch(),
-            /// You have loaded the backup of -full-backup yourself, so only apply the binlogs after
-            /// it. `backup` ignores it.
+            /// The backup in -full-backup is already loaded: only apply the binlogs after it.
+            /// `backup` ignores it.
             loaded: bool = switch(),
             /// The time zone of the TIMESTAMPs in a backup by Dumpling, which does not save it:
             /// that of the dumped TiDB, such as +08:00. `backup` ignores it.
@@ -227,39 +227,39 @@ binlog_cli::settings! {
             /// Dumpling's --escape-backslash for this backup. auto: read the files first, and take
             /// true unless they show otherwise.
             backup_escapes: String = text("true|false|auto").default(AUTO),
-            /// Dumpling's --csv-null-value for this backup. auto: what the files show.
+            /// Dumpling's --csv-null-value for this backup. auto: detect it from the files.
             backup_null: String = text("TEXT").default(AUTO),
             /// Refuse a backup with a longer row.
             backup_max_row: String = text("SIZE").default("256MiB"),
-            /// End with the exit code 0 although tables are in doubt. The summary names them.
+            /// Exit with code 0 even if tables are suspect (IN DOUBT). The summary lists them.
             allow_doubts: bool = switch(),
             /// Start where the last restore into this destination ended.
             continue_last as "continue": bool = switch(),
             /// Stop before the next DDL. Add -continue to the same command to apply that DDL and
             /// stop before the one after it.
             until_next_ddl: bool = switch(),
-            /// Start anew in a destination where another restore or undo was interrupted.
+            /// Start over in a downstream where another restore or undo was interrupted.
             restart: bool = switch(),
             /// A running TiDB: mysql://USER@HOST:PORT. `rescue` changes it. `restore` copies its
             /// tables as they were at -before, without a backup: to -into, or with -rename into
-            /// another database there. `activity` and the console ask its slow log who ran a
-            /// statement, and name it in the commands that they print. The password is in
+            /// another database there. `activity` and the console look up who ran a statement in
+            /// its slow log, and include it in the commands that they print. The password is in
             /// $Reparo_LIVE_DB_PASSWORD; default: that of the destination.
             live: String = text("DATABASE"),
-            /// Apply every change of a row in a database. Without this flag, reparo writes each row
-            /// once, as it is at the end, which is faster.
+            /// Replay every row change into the database. By default, reparo writes only each row's
+            /// final state, which is faster.
             replay: bool = switch(),
         }
         MEMORY => {
-            /// Memory for rows. Rows that do not fit go to temporary files.
+            /// The memory limit for rows. The excess is spilled to temporary files.
             memory: String = text("SIZE").default("512MiB"),
         }
         SCHEMA => {
-            /// Set this if the cluster was created before TiDB 6.0: it compares texts by their
-            /// bytes. With pd://…, reparo finds out by itself.
+            /// Set this if the cluster was created before TiDB 6.0: it compares strings bytewise.
+            /// With pd://…, reparo detects this.
             old_collations: bool = switch(),
-            /// What to do with a kind of DDL that this version does not know: change the tables as
-            /// the DDL job describes (store), skip it, or stop.
+            /// How to handle an unknown DDL type: change the tables as the DDL job describes
+            /// (store), skip it, or stop.
             unknown_ddl: String = text("store|skip|stop").default("store"),
         }
         TLS => {

@@ -20,11 +20,11 @@ pub(crate) const WINDOW: Group = Group::new(
              directory may contain several backups.",
         )
         .repeatable(),
-        Flag::switch("allow-gaps", "Also read the stores of pumps that ended in a crash."),
+        Flag::switch("allow-gaps", "Also read the stores of pumps that crashed."),
         Flag::text(
             "time-zone",
             "ZONE",
-            "The time zone of all times that people read. Default: the zone of this machine.",
+            "The time zone of displayed times. Default: the zone of this machine.",
         ),
     ],
 );
@@ -42,7 +42,7 @@ pub(crate) const TABLES: Group = Group::new(
             "mask",
             "DB.TABLE.COLUMN,…",
             "Hide the values of these columns, for example shop.users.email or '*.*.email', in all \
-             output, errors and logs. A database still gets them.",
+             output, errors and logs. They are still written to a database.",
         )
         .repeatable(),
         Flag::in_file("replicate-do-table.db-name", "NAME", "Only these tables: the database."),

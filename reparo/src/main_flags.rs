@@ -2,7 +2,7 @@
 
 type Entry = (&'static str, &'static str);
 
-const FROM: Entry = ("-from pd://HOST:PORT", "The PD of your cluster, which knows the pumps.");
+const FROM: Entry = ("-from pd://HOST:PORT", "Read from the pumps registered in this PD.");
 const FROM_PUMP: Entry = ("-from-pump", "Read directly from the pumps of -pd-urls.");
 const START: Entry = ("-start TIME", "Start here, for example at 12:30.");
 const BEFORE: Entry = ("-before TIME", "End before this time or commit_ts.");
@@ -13,11 +13,11 @@ pub(crate) const WITHOUT_COMMAND: &[Entry] = &[FROM, FROM_PUMP];
 
 pub(crate) const RESCUE: &[Entry] = &[
     ("-live mysql://…", "Your TiDB, as mysql://USER@HOST:4000."),
-    ("-find TEXT", "The changes that have this text in a value."),
+    ("-find TEXT", "Search for changes with this text in a value."),
     ("-table DB.TABLE", "All changes of this table."),
     ("-start TIME", "Search from here, instead of the last day."),
-    ("-incident ID,…", "Take these incidents back, after asking."),
-    ("-yes", "Do not ask."),
+    ("-incident ID,…", "Undo these incidents, after confirmation."),
+    ("-yes", "Skip the confirmation."),
 ];
 
 pub(crate) const RESTORE: &[Entry] = &[
@@ -25,7 +25,7 @@ pub(crate) const RESTORE: &[Entry] = &[
     FROM_PUMP,
     ("-full-backup PATH", "The backup to start from."),
     BEFORE,
-    ("-into mysql://…", "The server that gets the tables."),
+    ("-into mysql://…", "The server to restore into."),
     ("-rename OLD:NEW", "Restore a database under another name."),
 ];
 
@@ -34,7 +34,7 @@ pub(crate) const UNDO: &[Entry] = &[
     ("-txn COMMIT_TS", "The transaction, as `reparo activity` shows it."),
     ("-into mysql://…", "Change this database, instead of writing SQL."),
     ("-by-column", "Keep later changes of other columns."),
-    ("-with-ddl", "Take back a DROP or a TRUNCATE."),
+    ("-with-ddl", "Undo a DROP or a TRUNCATE."),
     DRY_RUN,
 ];
 

@@ -21,19 +21,19 @@ use crate::refused_flags::{
 pub const PROGRAM: Program = Program {
     name: "reparo",
     usage: "reparo COMMAND [FLAGS]",
-    about: "Shows what happened to the rows of a TiDB cluster, and brings them back. Reads the \
-            binlogs from pumps.",
+    about: "Inspects, undoes and restores the row changes of a TiDB cluster, using the binlogs in \
+            its pumps.",
     main_flags: main_flags::WITHOUT_COMMAND,
     examples: &[
         ("After an accident, begin here:", "reparo rescue -live mysql://root@tidb:4000"),
         ("When did it happen?", "reparo activity -from pd://pd:2379"),
         ("Which rows?", "reparo look -from pd://pd:2379 -table shop.orders -key 4711"),
         (
-            "Take one transaction back, and keep everything else:",
+            "Undo one transaction, and keep all other changes:",
             "reparo undo -from pd://pd:2379 -txn COMMIT_TS > undo.sql",
         ),
         (
-            "Restore to the moment before the mistake, on top of a full backup:",
+            "Restore to just before the mistake, on top of a full backup:",
             "reparo restore -from pd://pd:2379 -full-backup backup.sql \\\n  -before '2026-11-22 \
              12:30 Europe/Berlin' -into mysql://root@db2:3306",
         ),
@@ -44,12 +44,12 @@ pub const PROGRAM: Program = Program {
         ),
     ],
     commands: &[
-        ("rescue", "Find an accident, and bring the data back."),
-        ("activity", "Show what changed when, to find the moment of a mistake."),
+        ("rescue", "Find an accident, and recover the data."),
+        ("activity", "Show what changed when, to locate a mistake."),
         ("look", "Show the changes of rows."),
-        ("diff", "Show how rows differ between two moments."),
-        ("undo", "Take changes back, and keep everything else."),
-        ("restore", "Restore a database to a moment, or write the changes as text."),
+        ("diff", "Show how rows differ between two points in time."),
+        ("undo", "Undo selected changes, and keep all others."),
+        ("restore", "Point-in-time recovery (PITR), or export changes as text."),
         ("check", "Compare a database with the binlogs."),
         ("actions", "Show who ran which undo, restore or drill in a database."),
         ("window", "Show what can be restored: binlogs, gaps and backups."),
@@ -78,18 +78,19 @@ pub const PROGRAM: Program = Program {
 pub(crate) const RESTORE_PROGRAM: Program = Program {
     name: "reparo restore",
     usage: "reparo restore [FLAGS]",
-    about: "Restores a database to any moment: applies the binlogs since a full backup, or since \
-            the start of the range. Without -into, writes the changes as text. With -dry-run, \
-            shows the range and its gaps, rows, bytes, tables, DDL, and how long it may take.",
+    about: "Restores a database to a point in time (PITR): applies the binlogs since a full \
+            backup, or since the start of the range. Without -into, writes the changes as text. \
+            With -dry-run, shows the range and its gaps, rows, bytes, tables, DDL, and how long it \
+            may take.",
     main_flags: main_flags::RESTORE,
     examples: &[
         (
-            "Restore to the moment before a mistake:",
+            "Restore to just before a mistake:",
             "reparo restore -from pd://pd:2379 -full-backup backup.sql \\\n  -before COMMIT_TS \
              -into mysql://root@db2:3306",
         ),
         (
-            "Restore beside the live data:",
+            "Restore alongside the live data:",
             "reparo restore -from pd://pd:2379 -full-backup backup.sql \\\n  -before COMMIT_TS \
              -into mysql://root@db:4000 \\\n  -db shop -rename shop:shop_restored",
         ),
@@ -106,8 +107,8 @@ pub(crate) const RESTORE_PROGRAM: Program = Program {
 pub(crate) const RESCUE: Program = Program {
     name: "reparo rescue",
     usage: "reparo rescue -live mysql://USER@HOST:PORT [FLAGS]",
-    about: "Lists the incidents of the last day, each with the command that takes it back while \
-            your application runs. That command shows its plan, and asks.",
+    about: "Lists the incidents of the last day, each with a command that undoes it while your \
+            application is running. That command shows its plan and asks for confirmation.",
     main_flags: main_flags::RESCUE,
     examples: &[
         ("What has happened?", "reparo rescue -live mysql://root@tidb:4000"),
@@ -131,7 +132,7 @@ pub(crate) const RESCUE: Program = Program {
         CONFLICTS,
         PARTS.note("To resume an interrupted rescue, run the same command again.").own_help(&[
             ("batch", "Commit after this many rows. Default: 2000."),
-            ("rate", "Change at most this many rows a second. 0: no limit."),
+            ("rate", "Change at most this many rows per second. 0: no limit."),
         ]),
         SOURCE,
         DESTINATION.own_help(&[("format", "text or json. Default: text.")]),
@@ -202,7 +203,7 @@ pub(crate) const LOOK: Program = Program {
     main_flags: main_flags::LOOK,
     examples: &[
         (
-            "The history of a row, also if its key changes:",
+            "The history of a row, even if its key changes:",
             "reparo look -from pd://pd:2379 -table shop.orders -key 4711",
         ),
         (
@@ -257,7 +258,7 @@ pub(crate) const ACTIVITY: Program = Program {
              mysql://root@tidb:4000",
         ),
         (
-            "One hour, in steps of ten seconds, also as a picture:",
+            "One hour, in steps of ten seconds, with a chart:",
             "reparo activity -from pd://pd:2379 -by 10s -svg deletes.svg \\\n  -start '2026-11-22 \
              12:00' -stop '2026-11-22 13:00'",
         ),
@@ -453,12 +454,12 @@ pub(crate) const DRILL_PROGRAM: Program = Program {
 pub(crate) const BACKUP: Program = Program {
     name: "reparo backup",
     usage: "reparo backup [FLAGS]",
-    about: "Copies a running TiDB into a new directory, as it is at one moment. The files are \
-            those of Dumpling, compressed with zstd, so Dumpling's loaders accept them. `restore \
+    about: "Copies a running TiDB into a new directory, as a consistent snapshot. The files are in \
+            Dumpling's format, compressed with zstd, so Dumpling's loaders accept them. `restore \
             -full-backup` continues with the binlogs. The database is only read.",
     main_flags: main_flags::BACKUP,
     examples: &[(
-        "Back up everything, then restore to a later moment:",
+        "Back up everything, then restore to a later point in time:",
         "reparo backup -live mysql://root@db:4000 -out monday\nreparo restore -from pd://pd:2379 \
          -full-backup monday \\\n  -before COMMIT_TS -into mysql://root@db2:3306",
     )],

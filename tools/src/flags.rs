@@ -6,11 +6,11 @@ use binlog_cli::{Flag, Group, Program};
 pub(crate) const PROGRAM: Program = Program {
     name: "binlog-tools",
     usage: "binlog-tools COMMAND [FLAGS]",
-    about: "Shows what pumps and their stores contain, and plays a demo. It also contains the \
-            other programs: `binlog-tools pump` runs pump, for example.",
+    about: "Shows what pumps and their stores contain, and runs a demo. It also contains the other \
+            programs: `binlog-tools pump` runs pump, for example.",
     main_flags: &[],
     examples: &[
-        ("Play the demo:", "binlog-tools playground"),
+        ("Run the demo:", "binlog-tools playground"),
         ("What do the pumps of a cluster hold?", "binlog-tools stat -from pd://pd:2379"),
         (
             "Show the last changes of a table:",
@@ -20,8 +20,8 @@ pub(crate) const PROGRAM: Program = Program {
     commands: &[
         ("dump-range", "Print the changes in a range of binlogs."),
         ("stat", "Show what each pump holds."),
-        ("verify", "Check every checksum in a store, and name what is corrupt or missing."),
-        ("playground", "Play a demo: replicate a database, destroy it, and restore it."),
+        ("verify", "Check every checksum in a store, and report what is corrupt or missing."),
+        ("playground", "Run a demo: replicate a database, destroy it, and restore it."),
         ("workload", "Write random transactions directly to pumps. No TiDB is needed."),
         ("help COMMAND", "List the flags of a command."),
     ],
@@ -72,7 +72,7 @@ pub(crate) const STAT: Program = Program {
 pub(crate) const VERIFY: Program = Program {
     name: "binlog-tools verify",
     usage: "binlog-tools verify -store DIR",
-    about: "Checks every checksum in a store, and names what is corrupt or missing.",
+    about: "Checks every checksum in a store, and reports what is corrupt or missing.",
     main_flags: &[("-store DIR", "The data directory of a stopped pump.")],
     examples: &[(
         "The store of a stopped pump:",
@@ -86,10 +86,10 @@ pub(crate) const VERIFY: Program = Program {
 pub(crate) const PLAYGROUND: Program = Program {
     name: "binlog-tools playground",
     usage: "binlog-tools playground [FLAGS]",
-    about: "Plays a demo on this machine: replicates a database, destroys it, and restores it.",
-    main_flags: &[("-keep", "Leave the programs running, to try more.")],
+    about: "Runs a demo on this machine: replicates a database, destroys it, and restores it.",
+    main_flags: &[("-keep", "Leave the programs running afterwards.")],
     examples: &[(
-        "Keep the pumps and the drainer, to try more:",
+        "Leave the pumps and the drainer running:",
         "binlog-tools playground -dir play -keep",
     )],
     commands: &[],
@@ -142,7 +142,7 @@ const RANGE: Group = Group::new(
     "Range",
     &[
         Flag::text("start", "TIME", "Start here, inclusive: a TSO, or a time with its zone."),
-        Flag::text("stop", "TIME", "Stop here, inclusive. Default: print everything there is."),
+        Flag::text("stop", "TIME", "Stop here, inclusive. Default: print all available binlogs."),
         Flag::switch("allow-gaps", "Continue if binlogs are purged or missing."),
     ],
 );
@@ -161,7 +161,7 @@ const OUTPUT: Group = Group::new(
     &[
         Flag::switch(
             "json",
-            "Print one JSON object a line. docs/reference/output.md describes it.",
+            "Print one JSON object per line. docs/reference/output.md describes it.",
         ),
         Flag::switch("raw", "Print the records as they are stored, without decoding rows."),
     ],
@@ -201,7 +201,7 @@ const TRANSACTIONS: Group = Group::new(
     "Transactions",
     &[
         Flag::integer("seconds", "N", "How long to write transactions.").default("10"),
-        Flag::integer("sessions", "N", "How many clients write at the same time.").default("8"),
+        Flag::integer("sessions", "N", "The number of concurrent clients.").default("8"),
         Flag::integer("seed", "N", "The seed of the random transactions.").default("1"),
     ],
 );

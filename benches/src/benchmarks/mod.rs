@@ -66,8 +66,8 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "like fillsync, but each writer has 8 open transactions, and commits them in random \
                 order" },
     Benchmark { name: "filllarge", run: filllarge::run, baseline: None,
-        about: "fillsync twice, the second time beside transactions of 100 MB; compares latency \
-                and memory" },
+        about: "fillsync twice, the second time concurrently with transactions of 100 MB; compares \
+                latency and memory" },
     Benchmark { name: "fillgc", run: fillgc::run, baseline: None,
         about: "like fillsync, while GC deletes all records older than --retention; shows how much \
                 compaction writes" },
@@ -84,7 +84,7 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "readrange", run: readrange::run, baseline: None,
         about: "scan 1000 short ranges at random positions" },
     Benchmark { name: "readwhilewriting", run: readwhilewriting::run, baseline: None,
-        about: "scan all records again and again while --threads writers write" },
+        about: "scan all records repeatedly while --threads writers write" },
     Benchmark { name: "tail", run: tail::run, baseline: None,
         about: "follow the watermark while --threads writers write; latency is from a commit's \
                 submission until it is read" },
@@ -94,13 +94,14 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "reopen", run: reopen::run, baseline: None,
         about: "open a store after a crash" },
     Benchmark { name: "index", run: index::run, baseline: None,
-        about: "write --num transactions of 10 rows into 1000 tables, in turns with and without \
+        about: "write --num transactions of 10 rows into 1000 tables, alternately with and without \
                 the indexer; then find single rows" },
     Benchmark { name: "age", run: age::run, baseline: None,
         about: "write, index and count --num transactions in a new store, and in one with \
                 --old-files fabricated files" },
     Benchmark { name: "grpcwrite", run: grpcwrite::run, baseline: Some("grpcoriginal"),
-        about: "--threads writers send prewrites and commits to a pump, ours or the original" },
+        about: "--threads writers send prewrites and commits to a pump, ours or the Go \
+                implementation" },
     Benchmark { name: "grpcbare", run: grpcbare::run, baseline: None,
         about: "baseline: the same calls to a server that answers at once and stores nothing" },
     Benchmark { name: "grpcoriginal", run: grpcoriginal::run, baseline: None,
@@ -114,9 +115,9 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "like grpcpull, but by Store.Scan, which only our pumps have" },
     Benchmark { name: "soak", run: soak::run, baseline: None,
         about: "a whole pump at a fixed rate for --duration or 30 minutes, with GC, index, archive \
-                and a reader; in turn beside scans, searches, a hold and stalls" },
+                and a reader; with phases of scans, searches, a hold and stalls" },
     Benchmark { name: "watcher", run: watcher::run, baseline: None,
-        about: "the memory of the watcher for accidents, while --num tables each get five large \
+        about: "the memory of the accident detector, while --num tables each get five large \
                 deletes and updates of rows of --value-size bytes" },
     Benchmark { name: "capture", run: capture::run, baseline: None,
         about: "a pump captures --num transactions of 10 updates from a local change feed; so does \
@@ -126,7 +127,7 @@ const BENCHMARKS: &[Benchmark] = &[
                 shows its memory" },
     Benchmark { name: "capture-shared", run: capture_shared::run, baseline: None,
         about: "four pumps each capture a quarter of the tables, and one captures all; compares \
-                their CPU, and the speed of their readers" },
+                their CPU, and their read throughput" },
     Benchmark { name: "capture-cost", run: capture_cost::run, baseline: None,
         about: "the CPU that the real TiKV in $BINLOG_CLUSTER needs for --num transactions of 10 \
                 updates, with and without a capture" },
@@ -145,8 +146,8 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "drainers catch up with --num transactions of TPC-C for --duration or 20 s, at each \
                 --round-trip; a reader checks TPC-C's rules" },
     Benchmark { name: "far", run: far::run, baseline: None,
-        about: "a first copy, a comparison, a restore and an undo of --num rows of that cluster, \
-                at each --round-trip" },
+        about: "an initial load, a consistency check, a restore and an undo of --num rows of that \
+                cluster, at each --round-trip" },
     Benchmark { name: "decode", run: decode::run, baseline: None,
         about: "decode the rows of --num transactions of 30 rows, on one thread, in memory" },
     Benchmark { name: "decode-parallel", run: decode::in_parallel, baseline: Some("decode"),

@@ -22,24 +22,24 @@ binlog_cli::settings! {
     #[derive(Clone, Debug)]
     pub struct Config {
         SOURCE => {
-            /// Addresses of PD.
+            /// The PD endpoints.
             pd_urls: Vec<String> = list("URL,…").default("http://127.0.0.1:2379"),
             /// Run without PD: the directory that all nodes of this machine share.
             cluster_dir: String = text("DIR"),
             /// Without a checkpoint, replicate the transactions that committed after this TSO. -1:
-            /// from now on, even after a restore into the destination.
+            /// from now on, even after a restore into the downstream.
             initial_commit_ts: Option<i64> = integer("TSO").absent_means("-1"),
             /// Continue without binlogs that a pump has lost. Copy PUMP:AFTER-THROUGH from the
             /// error message.
             accept_gap: Vec<String> = list("GAP,…"),
-            /// Read a pump although it has another store than before. Copy PUMP:UUID from the error
-            /// message.
+            /// Read from a pump even though its store has been replaced. Copy PUMP:UUID from the
+            /// error message.
             accept_store: Vec<String> = list("STORE,…"),
-            /// How often to look for new pumps in the registry. More than 5 counts as 5.
+            /// How often to look for new pumps in the registry. Capped at 5.
             detect_interval: i64 = integer("SECONDS").default("5"),
             /// Ask pumps of TiDB Binlog's Go version to compress what they send.
             compressor: String = text("gzip"),
-            /// Memory for binlogs, rows and statements on their way to the destination.
+            /// The memory limit for in-flight binlogs, rows and statements.
             memory_budget: binlog_types::ByteSize = text("SIZE").default("64MiB"),
         }
         DESTINATION => {
@@ -49,35 +49,36 @@ binlog_cli::settings! {
         COPY => {
             /// The `[source]` section.
             source: SourceConfig = section::<SourceConfig>(),
-            /// Without a checkpoint, first copy the existing tables from -source.
+            /// If there is no checkpoint, run an initial load of the existing tables from -source.
             copy: bool = switch(),
-            /// Restart an unfinished first copy at a new snapshot. It keeps the finished tables.
+            /// Restart an unfinished initial load at a new snapshot, keeping the finished tables.
             copy_anew: bool = switch(),
-            /// How long the first copy holds TiKV's GC back without progress.
+            /// How long a stalled initial load holds back TiKV's GC.
             copy_hold: String = text("DURATION").default("1h"),
-            /// The most rows that all copies together read in a second. 0: no limit.
+            /// The maximum rows per second that table copies read in total. 0: no limit.
             copy_rate: u32 = integer("ROWS").default("0"),
-            /// Compare all tables with -source this often, for example 24h. Default: never.
+            /// Check all tables for consistency with -source at this interval, for example 24h.
+            /// Default: never.
             compare_every: String = text("DURATION"),
-            /// The most rows that all comparisons together read in a second. 0: no limit.
+            /// The maximum rows per second that consistency checks read in total. 0: no limit.
             compare_rate: u32 = integer("ROWS").default("500000"),
-            /// Repair what a comparison finds, and copy a table whose changes the destination
-            /// refuses.
+            /// Repair the differences that a consistency check finds, and recopy a table whose
+            /// changes the downstream rejects.
             repair: bool = switch(),
-            /// How long the destination keeps the rows and tables that a repair has replaced.
+            /// How long the downstream keeps the rows and tables that a repair has replaced.
             repair_keep: String = text("DURATION").default("168h"),
             /// The drainer copies a larger table only if you run `binlogctl copy-table`. Repairs of
             /// rows have no such limit.
             repair_max_size: binlog_types::ByteSize = text("SIZE").default("10GiB"),
-            /// How often in a day the drainer may copy a table by itself. 0: no automatic repairs,
-            /// not even of rows.
+            /// How many times a day the drainer may recopy a table automatically. 0: no automatic
+            /// repairs, not even of rows.
             repairs_per_day: u32 = integer("N").default("3"),
         }
         MYSQL_BINLOG => {
             /// Serve the MySQL binlog here. Clients log in with the user, password and TLS of
             /// `[syncer.to]`.
             mysql_addr: String = text("HOST:PORT"),
-            /// The next file begins when one has this size.
+            /// Rotate to a new binlog file at this size.
             mysql_file_size: binlog_types::ByteSize = text("SIZE").default("512MiB"),
             /// The version of the GTID numbering. A second drainer needs the version that the first
             /// one logs. 0: an existing directory keeps its version, a new one gets the newest.
@@ -98,23 +99,23 @@ binlog_cli::settings! {
             /// 5 seconds, answer with the last written position and a warning. Without this flag,
             /// the client waits, or gets an error.
             mysql_stale_positions: bool = switch(),
-            /// Continue the MySQL binlog although tables came in doubt up to this commit_ts. Copy
-            /// it from the error message.
+            /// Continue the MySQL binlog past tables that were flagged as suspect (in doubt) up to
+            /// this commit_ts. Copy it from the error message.
             accept_doubts_through: u64 = integer("TSO").default("0"),
-            /// Do not exit at a table in doubt or a gap. Clients get the events before it, and then
+            /// Do not exit at a suspect table or a gap. Clients get the events before it, and then
             /// an error with the reason.
             mysql_keep_serving: bool = switch(),
-            /// Also halt before a DDL after which a replica may have other values than TiDB.
+            /// Also halt before a DDL after which a replica may diverge from TiDB.
             mysql_strict_ddl: bool = switch(),
         }
         NODE => {
             /// The directory for this drainer's own files.
             data_dir: String = text("DIR").default("data.drainer"),
-            /// Listen here. Default: this machine's first address, port 8249.
+            /// The listen address. Default: this machine's first address, port 8249.
             addr: String = text("HOST:PORT"),
-            /// The address under which others reach this drainer. Default: -addr.
+            /// The address that other nodes use to reach this drainer. Default: -addr.
             advertise_addr: String = text("HOST:PORT"),
-            /// The name of this drainer. Default: HOSTNAME:PORT.
+            /// The node ID of this drainer. Default: HOSTNAME:PORT.
             node_id: String = text("NAME"),
         }
         HTTP => {
@@ -152,16 +153,17 @@ binlog_cli::settings! {
             db_type: String = text("TYPE").name("dest-db-type").default("mysql"),
             /// The `[syncer.to]` section.
             to: Destination = section::<Destination>(),
-            /// Connections that write in parallel. With 1, readers see only whole transactions.
+            /// The number of parallel downstream connections. With 1, readers see only whole
+            /// transactions.
             worker_count: i64 = integer("N").name("c").default("16"),
-            /// Rows in one statement at the destination.
+            /// The maximum rows per downstream statement.
             txn_batch: i64 = integer("ROWS").default("20"),
             /// Write in parallel, as by default. If false, one connection writes everything in
             /// order.
             enable_dispatch: Option<bool> = switch().default(""),
             /// Deprecated: the opposite of -enable-dispatch.
             disable_dispatch: Option<bool> = switch().default(""),
-            /// Additional SQL modes for the sessions at the destination.
+            /// Additional SQL modes for downstream sessions.
             sql_mode: Option<String> = in_file("MODES"),
         }
         RELAY => {
@@ -186,10 +188,10 @@ binlog_cli::settings! {
             binlog_filter_rule: BTreeMap<String, FilterRule> = listed(),
             /// Assigns event rules to tables.
             table_migrate_rule: Vec<MigrateRule> = listed(),
-            /// Distinguish upper and lower case in the patterns of `source`.
+            /// Match the patterns of `source` case-sensitively.
             case_sensitive: bool = in_file("BOOL").default("false"),
-            /// What to do with a kind of DDL that this version does not know: change the tables as
-            /// the DDL job describes (store), skip it, or stop.
+            /// How to handle an unknown DDL type: change the tables as the DDL job describes
+            /// (store), skip it, or stop.
             unknown_ddl: String = in_file("store|skip|stop").default("store"),
             /// Keep dropped and truncated tables for this long, for example 24h, so that RECOVER
             /// TABLE and FLASHBACK can be replicated. Default: do not keep them.
@@ -222,11 +224,11 @@ binlog_cli::settings! {
     #[serde(deny_unknown_fields)]
     pub struct SourceConfig {
         COPY => {
-            /// A TiDB of the cluster, as mysql://USER@HOST:PORT. The drainer only reads it, to
-            /// compare tables and to copy those in doubt.
+            /// An upstream TiDB, as mysql://USER@HOST:PORT. The drainer only reads it, for the
+            /// initial load, consistency checks and repairs.
             url: String = text("URL").name("source"),
-            /// An option file of the mysql client, such as ~/.my.cnf. It gives -source the user,
-            /// password, port and TLS that no other setting names.
+            /// An option file of the mysql client, such as ~/.my.cnf. It supplies the default user,
+            /// password, port and TLS options for -source.
             defaults_file: String = text("FILE").name("defaults-file"),
             /// The user's password.
             password: String = in_file("TEXT"),
@@ -242,13 +244,13 @@ binlog_cli::settings! {
     #[serde(deny_unknown_fields)]
     pub struct Relay {
         RELAY => {
-            /// Write all changes to this directory first. If PD is gone at a start, the drainer
-            /// applies them, so that the destination is consistent, and exits with code 3.
+            /// Write all changes to this directory first. If PD is unreachable at startup, the
+            /// drainer applies them to make the downstream consistent, and exits with code 3.
             log_dir: String = text("DIR").name("relay-log-dir"),
-            /// A new file of the relay log begins after this size.
+            /// Rotate to a new relay log file at this size.
             max_file_size: i64 = integer("BYTES").name("relay-max-file-size").default("10485760"),
-            /// Keep the files that are applied for this long, such as 24h, so that reparo can read
-            /// them. Empty: delete them at once.
+            /// Keep applied files for this long, such as 24h, so that reparo can read them. Empty:
+            /// delete them at once.
             retention: String = text("DURATION").name("relay-retention"),
         }
     }
@@ -270,11 +272,11 @@ binlog_cli::settings! {
             /// Upload a binlog file to the bucket when its first record is this old. The checkpoint
             /// follows the uploads.
             object_age: String = in_file("DURATION").empty_means("1m"),
-            /// The destination's host. Default: $MYSQL_HOST, or localhost.
+            /// The downstream host. Default: $MYSQL_HOST, or localhost.
             host: String = in_file("HOST"),
-            /// The destination's port. Default: $MYSQL_PORT, or 3306.
+            /// The downstream port. Default: $MYSQL_PORT, or 3306.
             port: i64 = in_file("PORT"),
-            /// The destination's unix socket, instead of host and port.
+            /// The downstream's unix socket, instead of host and port.
             socket: String = in_file("FILE"),
             /// The user. Default: $MYSQL_USER, or root.
             user: String = in_file("NAME"),
@@ -284,24 +286,24 @@ binlog_cli::settings! {
             encrypted_password as "encrypted_password": String = in_file("TEXT"),
             /// The `[syncer.to.security]` section.
             security: TlsConfig = listed(),
-            /// 1: write all columns. 2: omit the columns that the destination's table lacks.
+            /// 1: write all columns. 2: omit the columns that are missing downstream.
             sync_mode: i64 = in_file("1|2").empty_means("1"),
-            /// How long to wait for the answer to a statement that writes rows.
+            /// The timeout for DML statements.
             read_timeout: serde_json::Value = in_file("DURATION").empty_means("1m"),
             /// Session variables to set.
             params: BTreeMap<String, String> = listed(),
         }
         KAFKA => {
-            /// Some of the brokers. Default: $KAFKA_ADDRS, or 127.0.0.1:9092.
+            /// The bootstrap brokers. Default: $KAFKA_ADDRS, or 127.0.0.1:9092.
             kafka_addrs: String = in_file("HOST:PORT,…"),
             /// The topic. Default: the cluster's id, then `_obinlog`.
             topic_name: String = in_file("NAME"),
-            /// The name by which the brokers know the drainer.
+            /// The Kafka client ID.
             kafka_client_id: String = in_file("NAME").empty_means("tidb_binlog"),
             /// A transaction with a larger message stops the drainer. Default and maximum: just
             /// under 1 GB.
             kafka_max_message_size: i64 = in_file("BYTES"),
-            /// The most messages in one request.
+            /// The maximum number of messages per request.
             kafka_max_messages: i64 = in_file("N").empty_means("1024"),
             /// For db-type kafka: the `[syncer.to.kafka]` section.
             kafka: binlog_kafka::Properties = listed(),
@@ -332,7 +334,7 @@ binlog_cli::settings! {
     pub struct CheckpointConfig {
         CHECKPOINT => {
             /// Save the checkpoint on another server, which the following keys name. Default: in
-            /// the destination; for Kafka, in the data directory.
+            /// the downstream; for Kafka, in the data directory.
             kind as "type": String = in_file("mysql|tidb"),
             /// The checkpoint's database.
             schema: String = in_file("NAME").empty_means("tidb_binlog"),

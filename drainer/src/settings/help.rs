@@ -18,10 +18,10 @@ pub const PROGRAM: Program = Program {
             or to Kafka.",
     main_flags: &[
         ("-pd-urls URL", "The PD of your cluster."),
-        ("-config FILE", "Names the destination and the tables."),
-        ("-source URL", "The TiDB to copy from, and to compare with."),
-        ("-copy", "Copy the existing rows first."),
-        ("-c 1", "Let readers never see half a transaction."),
+        ("-config FILE", "Configures the downstream and table filters."),
+        ("-source URL", "The upstream TiDB, for loads and checks."),
+        ("-copy", "Run an initial load of the existing rows."),
+        ("-c 1", "Apply each transaction atomically."),
         ("-repair", "Repair tables that differ."),
     ],
     examples: &[
@@ -30,7 +30,7 @@ pub const PROGRAM: Program = Program {
             "drainer -pd-urls http://pd:2379 -data-dir /data/drainer -config drainer.toml",
         ),
         (
-            "First copy the existing tables, and compare them every day:",
+            "Run an initial load, then a daily consistency check:",
             "drainer -pd-urls http://pd:2379 -source mysql://reader@tidb:4000 -copy \\\n  \
              -compare-every 24h -config drainer.toml",
         ),

@@ -55,14 +55,14 @@ pub(crate) const ROUTES: Group = Group::new(
         Flag::in_file(
             "syncer.route.source.schema",
             "NAME",
-            "A database that has another name in the destination.",
+            "The upstream database to rename downstream.",
         ),
-        Flag::in_file("syncer.route.source.table", "NAME", "Only this table of it. Default: all."),
-        Flag::in_file("syncer.route.target.schema", "NAME", "The database in the destination."),
+        Flag::in_file("syncer.route.source.table", "NAME", "Rename only this table. Default: all."),
+        Flag::in_file("syncer.route.target.schema", "NAME", "The downstream database."),
         Flag::in_file(
             "syncer.route.target.table",
             "NAME",
-            "The table there. Default: the same name.",
+            "The downstream table. Default: the same name.",
         ),
     ],
 );

@@ -30,42 +30,43 @@ binlog_cli::settings! {
     #[derive(Clone, Debug)]
     pub struct Config {
         CLUSTER => {
-            /// Addresses of PD.
+            /// The PD endpoints.
             pd_urls: Vec<String> = list("URL,…").default("http://127.0.0.1:2379"),
             /// Run without PD: the directory that all nodes of this machine share.
             cluster_dir: String = text("DIR"),
-            /// Listen here. Default: this machine's IP address, port 8250.
+            /// The listen address. Default: this machine's IP address, port 8250.
             addr: String = text("HOST:PORT"),
-            /// The address under which others reach this pump. Default: -addr.
+            /// The address that other nodes use to reach this pump. Default: -addr.
             advertise_addr: String = text("HOST:PORT"),
             /// Also listen on this unix socket, without TLS: unix:///PATH.
             socket: String = text("URL"),
-            /// The name of this pump. Default: HOST:PORT. The first start writes it to
+            /// The node ID of this pump. Default: HOST:PORT. The first start writes it to
             /// DATA-DIR/.node; later starts read it there.
             node_id: String = text("NAME"),
             /// How often the pump updates its entry in the registry.
             heartbeat_interval: i64 = integer("SECONDS").default("2"),
             /// Roll back a transaction whose lock has been expired for this long. Until then, its
-            /// TiDB may be alive, and readers wait. A shorter time can make a slow COMMIT fail.
+            /// TiDB may still be running, and consumers wait. A shorter time can make a slow COMMIT
+            /// fail.
             #[serde(deserialize_with = "text_or_number")]
             rollback_after: String = text("DURATION").default("200s"),
-            /// Start although another pump of this name had binlogs that are lost. Copy the
-            /// commit_ts from the error message. The pump records the loss as a gap.
+            /// Start even though the binlogs of an earlier pump with this node ID are lost. Copy
+            /// the commit_ts from the error message. The pump records the loss as a gap.
             #[serde(deserialize_with = "text_or_number")]
             accept_loss: String = text("COMMIT_TS"),
         }
         CAPTURE => {
-            /// Read the changes from TiKV 6.5 or later, instead of receiving binlogs from TiDB. The
-            /// first start needs an empty data directory.
+            /// Capture mode: read changes from TiKV 6.5 or later (CDC), instead of receiving
+            /// binlogs from TiDB. The first start needs an empty data directory.
             capture: bool = switch(),
-            /// Capture only these databases. * stands for any text, ? for any character.
+            /// Capture only these databases. * matches any text, ? any character.
             db: Vec<String> = list("DB,…").repeatable(),
             /// Capture only these tables, for example 'crm.*'.
             table: Vec<String> = list("DB.TABLE,…").repeatable(),
             /// Do not capture these tables, for example 'logs.*'. Without -db and -table, the pump
             /// captures all others.
             except: Vec<String> = list("DB.TABLE,…").repeatable(),
-            /// If the capture is stuck on tables that are no longer selected, give up their
+            /// If the capture is stuck on tables that are no longer selected, discard their
             /// remaining changes. Copy the commit_ts from the error message.
             #[serde(deserialize_with = "text_or_number")]
             abandon_old_tables: String = text("COMMIT_TS"),
@@ -73,28 +74,29 @@ binlog_cli::settings! {
             /// lowest checkpoint of the drainers, or else now.
             #[serde(deserialize_with = "text_or_number")]
             capture_after: String = text("TIME"),
-            /// How far the capture may fall behind before TiKV may delete old versions that it
+            /// The maximum capture lag. Beyond it, TiKV's GC may delete versions that the capture
             /// still needs. The pump then records a gap.
             #[serde(deserialize_with = "text_or_number")]
             capture_gc_ttl: String = text("DURATION").default("24h"),
         }
         STORE => {
-            /// The directory of the binlogs.
+            /// The data directory, where binlogs are stored.
             data_dir: PathBuf = text("DIR").default("data.pump"),
-            /// How long to keep binlogs: days, or a duration such as 8h or 30m.
+            /// The binlog retention period: days, or a duration such as 8h or 30m.
             #[serde(deserialize_with = "text_or_number")]
             gc: String = text("DAYS").default("7"),
             /// Delete binlogs of this age even if a drainer has not read them. Default: twice -gc.
             /// 0: never.
             #[serde(deserialize_with = "text_or_number")]
             gc_hard_cap: String = text("DAYS"),
-            /// Save what DROP, TRUNCATE and ALTER remove, in this much disk, such as 50GiB. Reparo
-            /// can then undo them as long as the pump has their binlogs. 0: off.
+            /// Disk space for copies of the data that DROP, TRUNCATE and ALTER remove, such as
+            /// 50GiB. Reparo can then undo them as long as the pump has their binlogs. 0: off.
             save_dropped: ByteSize = text("SIZE").default("0"),
-            /// How much the pump reads from TiKV in a second for that. 0: no limit.
+            /// The maximum bytes per second that the pump reads from TiKV for these copies. 0: no
+            /// limit.
             save_dropped_rate: ByteSize = in_file("SIZE").default("20MiB"),
-            /// How long a copy, or a stopped pump, holds TiKV's GC. A copy is given up after three
-            /// quarters of this time.
+            /// How long a copy, or a stopped pump, holds back TiKV's GC. A copy is abandoned after
+            /// three quarters of this time.
             #[serde(deserialize_with = "text_or_number")]
             save_dropped_gc_ttl: String = in_file("DURATION").default("1h"),
             /// The `[storage]` section.
@@ -104,7 +106,7 @@ binlog_cli::settings! {
             /// Upload the binlogs to s3://BUCKET/PREFIX. Readers find them there after GC. All
             /// pumps can use the same URL.
             archive: String = text("URL"),
-            /// How long the archive keeps binlogs: days, or a duration. 0: for ever.
+            /// How long the archive keeps binlogs: days, or a duration. 0: forever.
             #[serde(deserialize_with = "text_or_number")]
             archive_days: String = text("DAYS").default("90"),
             /// How often the pump uploads. If its disk is lost, so are the binlogs since the last
@@ -112,8 +114,8 @@ binlog_cli::settings! {
             archive_interval: String = text("DURATION").default("5m"),
         }
         SERVING => {
-            /// While no transactions commit, send drainers a fake binlog this often, to show them
-            /// progress.
+            /// While no transactions commit, send drainers a fake binlog (a heartbeat) at this
+            /// interval.
             gen_binlog_interval: i64 = integer("SECONDS").name("fake-binlog-interval").default("3"),
             /// If a drainer asks for purged binlogs: refuse it (error), or send only the binlogs
             /// that are left (clamp), as TiDB Binlog's Go version does.
@@ -122,7 +124,7 @@ binlog_cli::settings! {
             /// that, the pump stops as paused and keeps its binlogs. 0: no limit.
             #[serde(deserialize_with = "text_or_number")]
             drain_timeout: String = text("DURATION").default("0"),
-            /// The number of threads that serve connections. 0: half of the processors.
+            /// The number of threads that serve connections. 0: half of the CPUs.
             service_threads: i64 = integer("N").default("0"),
             /// The maximum size of a gRPC request. The default means unlimited.
             max_message_size: i64 = integer("BYTES").not_in_file().default("9223372036850581503"),
@@ -165,13 +167,12 @@ binlog_cli::settings! {
     #[serde(deny_unknown_fields)]
     pub struct StorageConfig {
         STORE => {
-            /// Sync each write to the disk before acknowledging it. Without it, a power failure
-            /// loses binlogs.
+            /// Fsync each write before acknowledging it. Without it, a power failure loses binlogs.
             sync_log: bool = in_file("BOOL").default("true"),
             /// Refuse prewrites when the disk has less free space than this. 0: no limit.
             stop_write_at_available_space: ByteSize = in_file("SIZE").default("10GiB"),
             /// Build an index of the binlogs in the background, so that reparo finds single rows
-            /// and tables fast. Also look for accidents.
+            /// and tables fast. Also detect accidents.
             index: bool = in_file("BOOL").default("true"),
             /// Log writes that take longer than this.
             slow_write_threshold as "slow_write_threshold": f64 = in_file("SECONDS").default("1"),

@@ -15,23 +15,20 @@ pub const PROGRAM: Program = Program {
             reparo.",
     main_flags: &[
         ("-pd-urls URL", "The PD of your cluster."),
-        ("-data-dir DIR", "Where the binlogs go."),
-        ("-capture", "Read from TiKV, so that TiDB needs no setting."),
+        ("-data-dir DIR", "Where binlogs are stored."),
+        ("-capture", "Capture changes from TiKV. Required since TiDB 8.4."),
         ("-gc DAYS", "How long to keep the binlogs."),
-        ("-save-dropped SIZE", "Room for what DROP and TRUNCATE remove."),
+        ("-save-dropped SIZE", "Disk space for dropped and truncated data."),
     ],
     examples: &[
         ("Join a TiDB cluster:", "pump -pd-urls http://pd:2379 -data-dir /data/pump"),
-        (
-            "Keep the binlogs of 14 days:",
-            "pump -pd-urls http://pd:2379 -data-dir /data/pump -gc 14",
-        ),
+        ("Retain binlogs for 14 days:", "pump -pd-urls http://pd:2379 -data-dir /data/pump -gc 14"),
         (
             "Read the changes from TiKV, for TiDB 8.4 and later:",
             "pump -capture -pd-urls http://pd:2379 -data-dir /data/pump",
         ),
         (
-            "Keep 90 days in a bucket:",
+            "Archive 90 days in object storage:",
             "pump -pd-urls http://pd:2379 -data-dir /data/pump -archive s3://b/binlog",
         ),
         ("Run without PD, on one machine:", "pump -cluster-dir /data/cluster -data-dir /data/pump"),

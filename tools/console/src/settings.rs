@@ -45,8 +45,8 @@ pub static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
     Program {
         name: "binlogctl console",
         usage: "binlogctl console -from WHERE [FLAGS]",
-        about: "Serves web pages that show what happened to the rows, and how to take it back. \
-                Prints their address, which works once. The pages write to no database.",
+        about: "Serves web pages that show what happened to the rows, and how to undo it. Prints a \
+                single-use URL. The pages never write to a database.",
         main_flags: &[
             ("-from pd://HOST:PORT", "The PD of your cluster."),
             ("-live mysql://…", "Your TiDB, for plans and for who ran a statement."),

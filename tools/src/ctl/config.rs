@@ -32,51 +32,42 @@ pub const PROGRAM: Program = Program {
             "binlogctl offline-pump -from pd://pd:2379 -node-id pump-1",
         ),
         (
-            "Let a drainer skip a transaction that cannot be applied:",
+            "Make a drainer skip a transaction that cannot be applied:",
             "binlogctl skip -from pd://pd:2379 -node-id drainer-1 \\\n  -commit-ts COMMIT_TS",
         ),
     ],
     commands: &[
-        (
-            "console",
-            "Find an accident and take it back, in a browser. `console -help` lists its flags.",
-        ),
+        ("console", "Find and undo an accident in a browser. `console -help` lists its flags."),
         ("pumps, drainers", "List the nodes."),
-        (
-            "pause-pump, pause-drainer",
-            "Stop the node. It keeps its place in the cluster, and can start again.",
-        ),
+        ("pause-pump, pause-drainer", "Stop the node. It stays registered, and can be restarted."),
         (
             "offline-pump, offline-drainer",
-            "Stop the node for good. A pump first waits for all drainers.",
+            "Remove the node permanently. A pump first waits for all drainers.",
         ),
         (
             "update-pump, update-drainer",
             "Correct the state in the registry, for example of a node that was killed.",
         ),
-        ("doctor", "Check the cluster, and say what to do. Exit code 1: warnings. 2: problems."),
+        ("doctor", "Check the cluster, and suggest fixes. Exit code 1: warnings. 2: problems."),
         (
             "skip",
-            "Let a drainer skip one transaction or DDL. A stopped one does so at its next start.",
+            "Make a drainer skip one transaction or DDL. A stopped one does so at its next start.",
         ),
         (
             "compare",
-            "Compare a drainer's tables with the source. Exit code 1: not possible. 3: they \
-             differ.",
+            "Check a drainer's tables for consistency with the upstream. Exit code 1: the check \
+             failed. 3: they differ.",
         ),
-        ("copy-table", "Let a drainer copy a table from the source again."),
-        ("cancel", "End a drainer's copies and comparisons: those of -table, or all."),
+        ("copy-table", "Make a drainer recopy a table from the upstream."),
+        ("cancel", "Cancel a drainer's copies and consistency checks: those of -table, or all."),
         (
             "locate",
             "Convert between a commit_ts or time, and a GTID or position of MySQL's binlog.",
         ),
-        ("trust", "Tell a drainer that a table in doubt equals the source again."),
-        ("hold", "Keep all binlogs and TiKV's old versions for the time -for."),
-        ("release", "End your hold."),
-        (
-            "actions",
-            "Show who changed the cluster with these commands, and what drainers left out.",
-        ),
+        ("trust", "Mark a suspect (in doubt) table as consistent with the upstream."),
+        ("hold", "Suspend GC of binlogs and of TiKV's MVCC history for the duration of -for."),
+        ("release", "Release your hold."),
+        ("actions", "Show who changed the cluster with these commands, and what drainers skipped."),
         ("generate_meta", "Write the current TSO into a savepoint file."),
         ("encrypt", "Encrypt a password for the drainer's configuration file."),
     ],
@@ -89,7 +80,7 @@ pub const PROGRAM: Program = Program {
 const CLUSTER: Group = Group::new("Cluster", &[]);
 
 /// Legacy flags: the flags that `-from` replaces, and the Go implementation's `-cmd`.
-const OLDER_NAMES: Group = Group::new("Older names", &[]).note("These work, too:");
+const OLDER_NAMES: Group = Group::new("Older names", &[]).note("These are still accepted:");
 
 const COMMAND: Group = Group::new("Command", &[]);
 
@@ -125,12 +116,12 @@ binlog_cli::settings! {
             /// For pumps and drainers: also list nodes that are offline.
             show_offline_nodes: bool = switch(),
             /// For offline-pump: do not wait for drainers. They lose the binlogs that they have not
-            /// read. For release: also end the holds of others.
+            /// read. For release: also release other users' holds.
             force: bool = switch(),
             /// For skip: the transaction or DDL.
             commit_ts: String = text("COMMIT_TS"),
-            /// For trust: the table, as the doctor names it. For compare, copy-table and cancel:
-            /// tables of the source, with commas between them.
+            /// For trust: the table, as the doctor names it. For compare, copy-table and cancel: a
+            /// comma-separated list of upstream tables.
             table: String = text("DB.TABLE"),
             /// For locate: a commit_ts, a time, a GTID, or FILE:POSITION.
             at: String = text("PLACE"),
@@ -143,15 +134,15 @@ binlog_cli::settings! {
             state: String = text("STATE"),
             /// For generate_meta: the directory of the savepoint file.
             data_dir: String = text("DIR").default("binlog_position"),
-            /// The zone of all times that people read, for example Asia/Shanghai. For
-            /// generate_meta: also write the time in this zone. Default: the zone of this machine.
+            /// The time zone of displayed times, for example Asia/Shanghai. For generate_meta: also
+            /// write the time in this zone. Default: the zone of this machine.
             time_zone: String = text("ZONE"),
-            /// For actions and doctor: json writes one object a line.
+            /// For actions and doctor: json writes one object per line.
             format: String = text("text|json").default("text"),
             /// For doctor: how long to wait for an answer.
             timeout: String = text("DURATION").default("5s"),
-            /// For encrypt: the password. `-`: read it from standard input, so that the list of
-            /// processes does not show it.
+            /// For encrypt: the password. `-`: read it from standard input, so that the process
+            /// list does not show it.
             text: String = text("TEXT"),
             /// For skip, trust, compare, copy-table, cancel, locate, -force and doctor from another
             /// machine: the token in the node's http-token-file.

@@ -25,7 +25,7 @@ fn main_flags(command: &str) -> &'static [Entry] {
             &[FROM, ("-show-offline-nodes", "Also list the nodes that are offline.")]
         }
         "update-pump" | "update-drainer" => {
-            &[FROM, NODE, ("-state STATE", "paused, or offline for a node that is gone.")]
+            &[FROM, NODE, ("-state STATE", "paused, or offline for a lost node.")]
         }
         "doctor" | "actions" => &[FROM, ("-format json", "For scripts.")],
         "skip" => &[FROM, NODE, ("-commit-ts COMMIT_TS", "The transaction or DDL."), TOKEN],
@@ -37,7 +37,7 @@ fn main_flags(command: &str) -> &'static [Entry] {
             ("-for DURATION", "How long. Default: 24h."),
             ("-pause-drainers", "Also stop the replication."),
         ],
-        "release" => &[FROM, ("-force", "Also end the holds of others.")],
+        "release" => &[FROM, ("-force", "Also release other users' holds.")],
         "generate_meta" => &[FROM, ("-data-dir DIR", "The directory of the savepoint file.")],
         "encrypt" => &[("-text -", "Read the password from standard input.")],
         _ => &[FROM, NODE],
