@@ -314,8 +314,9 @@ impl Context {
         };
         if let Some(Doubt { since, .. }) = self.tables_in_doubt().into_iter().find(is_aside) {
             return Err(format!(
-                "{table} is set aside: it lacks the changes since commit_ts {since}, and gets no \
-                 further ones. Copy it with `binlogctl copy-table`, or take it out of the filter"
+                "{table} is quarantined (set aside): it is missing the changes since commit_ts \
+                 {since}, and receives no new ones. Copy it with `binlogctl copy-table`, or take \
+                 it out of the filter"
             ));
         }
         if let Some(doubts) = self.doubts.get()

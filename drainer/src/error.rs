@@ -83,7 +83,7 @@ pub enum Error {
     SwapUnfinished,
     /// The drainer writes the MySQL binlog, and a table is suspect from this point on: it may be
     /// inconsistent with the upstream.
-    #[error("MySQL's binlog stops before a table in doubt: {0}. To go on, start with \
+    #[error("MySQL's binlog stops before a table in doubt: {0}. To continue, start with \
              -accept-doubts-through {since}, and give the clients a new snapshot of the table",
             since = .0.since)]
     InDoubt(binlog_types::Doubt),
@@ -189,8 +189,8 @@ fn advice(error: &binlog_sink::Error) -> &'static str {
         return ". The table exceeds a limit of the destination. Give it a definition that fits \
                 there and skip a refused DDL (binlogctl skip), or add the table to ignore-table";
     }
-    ". With -source and -repair, the drainer sets a refused table aside and copies it, unless \
-     event rules, sync-ddl, sync-mode or -repairs-per-day 0 forbid that copy"
+    ". With -source and -repair, the drainer quarantines a table whose change is rejected and \
+     recopies it, unless event rules, sync-ddl, sync-mode or -repairs-per-day 0 forbid that copy"
 }
 
 pub(crate) fn refuse<T>(text: impl Into<String>) -> Result<T, Error> {

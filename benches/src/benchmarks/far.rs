@@ -114,7 +114,7 @@ impl Work {
         site.measure(&format!("first copy, {connections},"), rows, || {
             replica
                 .launch(&["-copy", "-compare-rate=0", connections])?
-                .wait_for_output("the first copy is complete", PATIENCE)
+                .wait_for_output("the initial load is complete", PATIENCE)
         })?;
         replica.wait_for_status(|status| status["FirstCopy"].is_null())?;
         site.measure(&format!("comparison, {connections},"), rows, || replica.ctl("compare", 0))?;

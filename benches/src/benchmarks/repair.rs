@@ -51,7 +51,7 @@ fn large_table(name: &'static str, rows: u64, key: Key) -> Result<Report> {
     let drainer = site.replica.launch(&FLAGS)?;
     let pid = drainer.pid();
     let meter = Meter::start(Some(pid))?;
-    drainer.wait_for_output("the first copy is complete", DAY)?;
+    drainer.wait_for_output("the initial load is complete", DAY)?;
     let copy = meter.usage()?;
     catch_up(&site)?;
     let comparison = compare_under_writes(&site, pid, 0)?;

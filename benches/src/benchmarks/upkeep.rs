@@ -84,7 +84,7 @@ pub(super) fn copy(session: &mut Session) -> anyhow::Result<Report> {
     let dump = site.source.folder.path().join("dump");
     let drainer = site.replica.launch(&["-copy"])?;
     let meter = Meter::start(Some(drainer.pid()))?;
-    drainer.wait_for_output("the first copy is complete", Duration::from_secs(86_400))?;
+    drainer.wait_for_output("the initial load is complete", Duration::from_secs(86_400))?;
     let usage = meter.usage()?;
     site.replica.ctl("compare", 0)?;
 

@@ -92,7 +92,8 @@ async fn finish(
         }
     });
     if let Err(error) = access.doubts.save().await {
-        tracing::warn!(%error, "cannot save the doubts; the next checkpoint saves them");
+        tracing::warn!(%error, "cannot save the list of suspect tables; it will be saved with the \
+                                next checkpoint");
     }
     access.save_states();
 }

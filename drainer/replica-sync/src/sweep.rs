@@ -73,7 +73,11 @@ async fn begin(access: &Access, doubts: &[Doubt], now: CommitTs) -> Result<(), F
             names.extend(likely_imported(access, covered).await?);
         }
     }
-    tracing::info!(tables = names.len(), "comparing tables for a doubt that names none");
+    tracing::info!(
+        tables = names.len(),
+        "running consistency checks, because unidentified tables \
+        are suspect"
+    );
     let mut states = access.context.tables.lock();
     for name in names {
         let state = states.entry(&name);

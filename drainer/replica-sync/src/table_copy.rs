@@ -133,7 +133,7 @@ impl<'a> Copier<'a> {
             }
             self.table_at(copy.snapshot).await?
         } else {
-            tracing::info!(table = %name, "a filled copy goes on catching up");
+            tracing::info!(table = %name, "a loaded table copy continues to catch up");
             // GC may have passed the snapshot. If a DDL has followed it, the catch-up fails.
             self.table_at(access.context.replication.applied_through()).await?
         };

@@ -125,9 +125,9 @@ fn warn_unreachable_pump(context: &Context, warned_at: &mut Option<Instant>) {
         return;
     }
     if slowest.is_replica {
-        tracing::warn!(pump = %slowest.id, host = slowest.host, why = slowest.activity, "a pump \
-            that captures does not answer; replication waits for it only where the other pumps \
-            lack binlogs");
+        tracing::warn!(pump = %slowest.id, host = slowest.host, why = slowest.activity, "a \
+            capture-mode pump is not responding; replication waits for it only where the other \
+            pumps are missing binlogs");
         return;
     }
     tracing::warn!(

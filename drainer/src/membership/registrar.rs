@@ -92,8 +92,8 @@ pub(crate) async fn check_first_start(context: &Context) -> Result<(), Error> {
     tracing::warn!(
         %position,
         checkpoint = place,
-        "starting anew, as the settings ask. This node id has replicated up to this position, and \
-         the changes from there to the new start are skipped"
+        "starting over, as configured. This node id has replicated up to this position, and the \
+         changes from there to the new start are skipped"
     );
     Ok(())
 }

@@ -237,7 +237,7 @@ async fn skip(State(context): State<ArcContext>, Path(commit_ts): Path<String>) 
 async fn trust(State(context): State<ArcContext>, Path(table): Path<String>) -> Response {
     let (message, code) = match context.trust(&table).await {
         Ok(()) => {
-            tracing::warn!(table, "an operator has ended the doubt about a table");
+            tracing::warn!(table, "an operator has marked a suspect table as consistent");
             (format!("{table} is no longer in doubt"), SUCCESS)
         }
         Err(message) => (message, FAILURE),

@@ -39,7 +39,7 @@ pub(crate) fn parse(
         };
     }
     let conflicts = [
-        (config.copy_anew && !config.copy, "-copy-anew starts the first copy over: add -copy"),
+        (config.copy_anew && !config.copy, "-copy-anew restarts the initial load: add -copy"),
         (
             matches!(syncer.db_type.as_str(), "file" | "pb" | "kafka"),
             "-source needs a database as the destination",

@@ -18,8 +18,8 @@ pub enum InPlaceError {
     },
     /// The range contains a DDL that would also modify a live object.
     #[error(
-        "one DDL of the range changes {objects}, and only a part of that was dropped and exists \
-         anew. Stop before this DDL, or restore into another cluster"
+        "one DDL of the range changes {objects}, and only some of them were dropped and recreated. \
+         Stop before this DDL, or restore into another cluster"
     )]
     SharedDdl {
         /// What the DDL changes.

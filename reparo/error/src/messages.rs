@@ -21,7 +21,7 @@ impl fmt::Display for Error {
                  replace live rows with old ones in {databases}. Restore into new databases \
                  (-rename shop:shop_restored), or undo only the mistake (`reparo undo`). In this \
                  cluster, reparo restores only tables that were dropped after the stop, and that \
-                 you have made anew from a backup"
+                 you have recreated from a backup"
             ),
             Error::AlreadyRestored { why } => write!(
                 f,
@@ -77,7 +77,7 @@ impl fmt::Display for Error {
             Error::RestoreTableUnreadable { row } => write!(
                 f,
                 "cannot understand the state of the last restore in the destination (table \
-                 tidb_binlog_reparo.restore): {row}. Add -restart to start anew. This duplicates \
+                 tidb_binlog_reparo.restore): {row}. Add -restart to start over. This duplicates \
                  rows of keyless tables that are already restored"
             ),
             Error::RestoreInProgress => write!(
@@ -118,7 +118,7 @@ impl fmt::Display for Error {
             ),
             Error::MissingColumns { table, columns, commit_ts } => write!(
                 f,
-                "table {table} in the destination lacks columns that a row has at commit_ts \
+                "table {table} in the destination is missing columns that a row has at commit_ts \
                  {commit_ts}: {}. Add them, and run the command again. Or start the range where \
                  the table has the same columns as in the destination",
                 columns.join(", ")
@@ -184,7 +184,7 @@ impl fmt::Display for Error {
             Error::OldRowsDeleted { moment, time } => write!(
                 f,
                 "the live database no longer has its rows of {time} ({moment}). Add -from \
-                 pd://HOST:PORT: then reparo takes the later changes back in the copy"
+                 pd://HOST:PORT: then reparo undoes the later changes in the copy"
             ),
             Error::TableReplaced { table, cause, commit_ts, time, advice } => write!(
                 f,
@@ -193,7 +193,7 @@ impl fmt::Display for Error {
             ),
             Error::NotTakenBack { reasons } => write!(
                 f,
-                "the later changes cannot be taken back: {reasons}. Restore a full backup and the \
+                "the later changes cannot be undone: {reasons}. Restore a full backup and the \
                  binlogs after it (reparo restore -full-backup)"
             ),
             Error::LiveTableDiffers { rows } => write!(
@@ -213,7 +213,7 @@ impl fmt::Display for Error {
             }
             Error::CopyFailed { .. } => write!(
                 f,
-                "cannot write the copy. Nothing has its final name yet: to start anew, run the \
+                "cannot write the copy. Nothing has its final name yet: to start over, run the \
                  same command again"
             ),
             Error::LoadInterrupted => {
@@ -236,12 +236,12 @@ impl fmt::Display for Error {
             Error::BackupFailed { path, .. } => write!(
                 f,
                 "the backup failed, and {path} is incomplete (run the same command again to start \
-                 anew, or delete this directory)",
+                 over, or delete this directory)",
                 path = path.display()
             ),
             Error::CopyInterrupted => write!(
                 f,
-                "interrupted. Nothing has its final name yet: to start anew, run the same command \
+                "interrupted. Nothing has its final name yet: to start over, run the same command \
                  again"
             ),
             Error::BackupExists { path } => {
@@ -265,8 +265,8 @@ impl fmt::Display for Error {
             }
             Error::BackupInterrupted => write!(
                 f,
-                "interrupted. The backup is incomplete, and a local directory has the ending \
-                 .incomplete: to start anew, run the same command again"
+                "interrupted. The backup is incomplete, and a local directory has the suffix \
+                 .incomplete: to start over, run the same command again"
             ),
             Error::Chart { path, why } => {
                 write!(f, "cannot draw {path}: {why}", path = path.display())

@@ -94,7 +94,7 @@ pub enum UndoError {
     /// A row of the undo table cannot be parsed.
     #[error(
         "cannot understand the state of an interrupted undo (table tidb_binlog_reparo.undo): \
-         {row}. Add -restart to start anew"
+         {row}. Add -restart to start over"
     )]
     TableUnreadable {
         /// The content of the row.
@@ -102,9 +102,9 @@ pub enum UndoError {
     },
     /// An undo of the same changes has already completed, or was reverted.
     #[error(
-        "this undo has already run in this database: {selection}. If another undo is taking it \
-         back, finish that one first. To repeat this one, add -restart. In tables without a key, \
-         this may insert or delete the same rows once more"
+        "this undo has already run in this database: {selection}. If another undo is reverting it, \
+         finish that one first. To repeat this one, add -restart. In tables without a key, this \
+         may insert or delete the same rows again"
     )]
     AlreadyRun {
         /// Describes the changes of the undo.
@@ -193,7 +193,7 @@ pub enum UndoError {
     #[error(
         "{table} has columns that the binlogs do not know: {columns}. The undo would delete rows \
          there and insert them again, and so lose these values. If the columns are new, start the \
-         undo anew with -restart. Otherwise undo the rows of this table by hand"
+         undo over with -restart. Otherwise undo the rows of this table by hand"
     )]
     UnknownColumns {
         /// As `db.table`.

@@ -5,8 +5,8 @@ use binlog_range::Error;
 use binlog_types::local_time;
 
 const OTHER_SOURCES: &str = "Add a directory or an archive that has them (-from pd://PD -from \
-    DIR), or read what TiKV still has (-from tikv://PD). `reparo undo -allow-gaps` can take back \
-    changes of rows without them";
+                             DIR), or read what TiKV still has (-from tikv://PD). `reparo undo \
+                             -allow-gaps` can undo row changes without them";
 const WITHOUT_THE_PUMP: &str = "Start it, add its directory or archive (-from pd://PD -from DIR), \
     or read what TiKV still has (-from tikv://PD). If it is lost for good, run `reparo undo` \
     without -from, and name the other pumps with -from-pump=HOST:PORT,…";

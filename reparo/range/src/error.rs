@@ -52,9 +52,9 @@ pub enum Error {
     NoPump,
     /// The registry lists a pump that the caller did not name.
     #[error(
-        "the registry also has pump {pump} at {host}, which was not named: the range would lack \
-         its binlogs. Add it to -from-pump, or write -from-pump without addresses to read from all \
-         pumps"
+        "the registry also has pump {pump} at {host}, which was not named: its binlogs would be \
+         missing from the range. Add it to -from-pump, or write -from-pump without addresses to \
+         read from all pumps"
     )]
     PumpNotNamed {
         /// The pump.

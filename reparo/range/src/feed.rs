@@ -97,8 +97,8 @@ impl RangeFeed {
                 if let Some(zone) = &decoding.time_zone {
                     let name = zone.iana_name().unwrap_or("local");
                     tracing::info!(
-                        "reading the TIMESTAMP values of the original drainer's files as times in \
-                         the zone {name} (-archive-timezone)"
+                        "reading the TIMESTAMP values of the Go drainer's files as times in the \
+                         zone {name} (-archive-timezone)"
                     );
                 }
                 let files = Files::open(dir, decoding.clone(), settings);

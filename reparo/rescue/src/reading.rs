@@ -156,7 +156,10 @@ async fn read_history(
     }
     drop(reader);
     if let Some(missing) = history.missing_transaction() {
-        bail!("this source lacks the transaction {} of the plan: check -from", missing.commit_ts);
+        bail!(
+            "this source does not contain the transaction {} of the plan: check -from",
+            missing.commit_ts
+        );
     }
     let has_unseen_run = history.unseen_runs().any(|run| plans.undo(&run.id).is_some());
     Ok(Collected { history, through, has_unseen_run, lacks_relatives })

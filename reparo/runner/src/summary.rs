@@ -126,7 +126,7 @@ impl Summary {
             0 if self.is_of_relay_log() => writeln!(
                 f,
                 "a relay log has what this drainer applied: nothing that it filtered or skipped, \
-                 and no word of tables in doubt"
+                 and no record of suspect tables"
             ),
             0 => writeln!(f, "no gaps"),
             gaps => writeln!(f, "{gaps} gap(s)"),

@@ -84,7 +84,7 @@ impl RescueTask {
         let choices = [&incidents, &flags.db, &flags.table, &flags.new_ids];
         if !reverts.is_empty() && choices.iter().any(|names| !names.is_empty()) {
             return invalid(
-                "-revert takes a whole rescue back, so leave out -incident, -db, -table and -new-ids",
+                "-revert reverses a whole rescue, so omit -incident, -db, -table and -new-ids",
             );
         }
         if incidents.is_empty()

@@ -27,13 +27,14 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<RestoreSetti
     }
     if flags.continue_last && flags.restart {
         return invalid(
-            "-continue starts where the last restore ended, -restart starts anew: give one of them",
+            "-continue starts where the last restore ended, -restart starts over: give one of \
+             them",
         );
     }
     let destination = output.destination(env)?;
     let is_text = matches!(destination, DestinationSettings::Text { .. });
     if flags.restart && is_text {
-        return invalid("-restart needs a database as destination: text always starts anew");
+        return invalid("-restart needs a database as destination: text always starts over");
     }
     if flags.continue_last && is_text {
         return Err(Error::ContinueNeedsDatabase);

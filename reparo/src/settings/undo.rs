@@ -125,7 +125,7 @@ mod tests {
     fn the_undo_of_a_ddl_names_what_it_lacks_or_refuses() {
         let refusal = |flags: &str| load(&format!("-with-ddl {flags}")).unwrap_err();
         assert!(refusal(TXN).contains("needs the database"));
-        assert!(refusal(INTO).contains("takes back one DDL"));
+        assert!(refusal(INTO).contains("undoes one DDL"));
         for flag in [
             "-where=a=1",
             "-changed=a",

@@ -86,7 +86,7 @@ pub async fn undo(
     log: &mut ActionLog,
 ) -> Result<UndoReport, Error> {
     if settings.undo_id.as_ref().is_some_and(|id| id.starts_with(DDL_UNDO_PREFIX)) {
-        let text = "-of-undo cannot take back the undo of a DDL: its rows exist nowhere else";
+        let text = "-of-undo cannot revert the undo of a DDL: its rows exist nowhere else";
         return Err(Error::Config(text.to_owned()));
     }
     let Some(database) = &settings.database else {

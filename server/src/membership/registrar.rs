@@ -98,8 +98,8 @@ pub(crate) async fn publish(context: &SharedContext, now: Ts) -> Result<Option<N
 /// drainers need its binlogs.
 pub(crate) async fn hold_name(context: SharedContext, mut lease: NameLease) {
     while let Err(error) = lease.hold(context.stop.cancelled()).await {
-        tracing::error!(%error, "another process has taken this pump's name; this pump takes it \
-            back when it is free");
+        tracing::error!(%error, "another process has taken this pump's name; this pump reclaims it \
+                                 when it is free");
     }
 }
 

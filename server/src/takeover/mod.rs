@@ -113,8 +113,9 @@ impl Takeover<'_> {
         };
         let gap = Range { after: self.store.watermark(), through };
         if !gap.is_empty() {
-            tracing::warn!(%gap, "an earlier pump with this name had binlogs that this one lacks; \
-                they become a gap, which restores from this pump report");
+            tracing::warn!(%gap, "an earlier pump with this name had binlogs that this one does \
+                                  not have; they become a gap, which restores from this pump \
+                                  report");
             let store = self.store.clone();
             run_blocking(move || store.record_gap_of_other_pump(gap)).await?.map_err(
                 Error::store("record the gap that an earlier pump with this name leaves"),

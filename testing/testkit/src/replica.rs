@@ -93,7 +93,11 @@ impl Replica {
     /// Like [`Replica::launch`], and waits until the replication runs and a first copy has ended.
     pub fn start(&mut self, flags: &[&str]) -> anyhow::Result<()> {
         self.launch(flags)?.wait_for_output("replicating", PATIENCE)?;
-        if self.log().contains("the first copy is complete") {
+        // Releases before 0.5.0 call it the first copy.
+        let log = self.log();
+        if log.contains("the initial load is complete")
+            || log.contains("the first copy is complete")
+        {
             self.wait_for_status(|status| status["FirstCopy"].is_null())?;
         }
         Ok(())

@@ -44,7 +44,7 @@ pub(super) async fn run(access: &Access, schema: &Schema, copy: &FirstCopy) -> R
         rows = kept_rows + fill.rows.load(Ordering::Relaxed),
         seconds = started_at.elapsed().as_secs(),
         snapshot = %schema.at,
-        "the first copy is complete"
+        "the initial load is complete"
     );
     Ok(())
 }
@@ -62,7 +62,8 @@ async fn fill_tables(
     let earlier_rows = earlier.values().sum();
     fill.rows.store(earlier_rows, Ordering::Relaxed);
     let holding = hold::renew_with_progress(access, fill.snapshot, &fill.rows, earlier_rows);
-    let progress = Progress { title: "the first copy".to_owned(), rows: &fill.rows, expected_rows };
+    let progress =
+        Progress { title: "the initial load".to_owned(), rows: &fill.rows, expected_rows };
     let show = |text| {
         access.context.replication.set_startup_wait(text);
         *access.context.first_copy.progress.lock() = FirstCopyProgress {

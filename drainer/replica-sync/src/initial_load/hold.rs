@@ -53,7 +53,9 @@ pub(super) async fn renew_with_progress(
         match renew(access, snapshot).await {
             Ok(()) => highest = rows,
             Err(failure @ Failure::Outdated(_)) => return failure,
-            Err(error) => tracing::warn!(%error, "cannot renew the first copy's hold on TiKV's GC"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot renew the initial load's hold on TiKV's GC")
+            }
         }
     }
 }

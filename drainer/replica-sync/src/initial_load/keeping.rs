@@ -82,11 +82,11 @@ pub(super) async fn advance_all(
         copy.ended_catch_up = finished.catch_up.take();
         copy.claims[index].content = match outcome {
             Outcome::Kept { rows } => {
-                tracing::info!(table = %claim.table, rows, "the first copy keeps a finished table");
+                tracing::info!(table = %claim.table, rows, "the initial load keeps a finished table");
                 Content::Finished(Finished { as_of: schema.at, rows, ..finished })
             }
             Outcome::Lost(why) => {
-                tracing::info!(table = %claim.table, why, "the first copy discards a table");
+                tracing::info!(table = %claim.table, why, "the initial load discards a table");
                 Content::Obsolete
             }
         };
@@ -129,7 +129,7 @@ async fn advance(
     access
         .context
         .replication
-        .set_startup_wait(format!("the first copy: it brings {} up to date", claim.table));
+        .set_startup_wait(format!("the initial load: bringing {} up to date", claim.table));
     match Box::pin(apply_changes(access, plan, snapshot)).await {
         Ok(()) => compare_counts(access, claim, snapshot).await,
         Err(Failure::Outdated(why) | Failure::Permanent(why)) => Ok(Outcome::Lost(why)),

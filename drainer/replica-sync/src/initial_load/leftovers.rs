@@ -42,7 +42,7 @@ impl Written {
         };
         if let Some(found) = found.filter(|found| *found > written) {
             return Err(Failure::Permanent(format!(
-                "{} has rows that the first copy has not written ({found} instead of {written}), \
+                "{} has rows that the initial load has not written ({found} instead of {written}), \
                  and starting over might delete them. Move them away, or empty the table",
                 claim.target
             )));
@@ -63,7 +63,7 @@ pub(super) async fn take_stock(
     access
         .context
         .replication
-        .set_startup_wait("the first copy: it counts the rows that it has written".to_owned());
+        .set_startup_wait("the initial load: counting the rows already written".to_owned());
     let own_schema = &access.context.settings.sink.checkpoint_schema;
     let mut session = access.session().await?;
     // Count before reading the progress, so that a late commit of a killed run is not foreign.

@@ -81,7 +81,7 @@ pub(super) async fn finish_earlier_run(
             end(context, journal, destination, copy.snapshot).await
         }
         Some(_) => Err(Failure::Permanent(
-            "the first copy into this destination is not complete. Continue it with -source and \
+            "the initial load into this destination is not complete. Continue it with -source and \
              -copy, or add -copy-anew to start it over"
                 .to_owned(),
         )),
@@ -97,8 +97,8 @@ fn warn_if_never_copied(context: &Context) {
     if context.settings.copies_first() && !has_sound_table {
         tracing::warn!(
             "-copy copies nothing, because the destination has a checkpoint, but this drainer has \
-             no record of a first copy. Older rows may be missing: run `binlogctl compare`. If the \
-             checkpoint is another drainer's, set syncer.to.checkpoint.schema"
+             no record of an initial load. Older rows may be missing: run `binlogctl compare`. If \
+             the checkpoint is another drainer's, set syncer.to.checkpoint.schema"
         );
     }
 }
@@ -129,18 +129,18 @@ async fn copy_patiently(access: &Access, journal: &Journal) -> Result<CommitTs, 
         match attempt(access, journal, given_up).await {
             Ok(snapshot) => return Ok(snapshot),
             Err(Failure::Transient(why) | Failure::Full(why)) => {
-                tracing::warn!(why, "the first copy waits");
-                access.context.replication.set_startup_wait(format!("the first copy: {why}"));
+                tracing::warn!(why, "the initial load is waiting");
+                access.context.replication.set_startup_wait(format!("the initial load: {why}"));
                 sleep(backoff.next_pause()).await;
             }
             Err(Failure::Outdated(why)) if snapshots < MAX_SNAPSHOTS => {
-                tracing::warn!(why, "the first copy begins again");
+                tracing::warn!(why, "the initial load begins again");
                 snapshots += 1;
                 given_up = saved_snapshot();
             }
             Err(why) => {
                 return Err(Failure::Permanent(format!(
-                    "the first copy has stopped, and the same command continues it: {why}. If you \
+                    "the initial load has stopped, and the same command resumes it: {why}. If you \
                      correct the source, add -copy-anew once, so that the copy sees the change"
                 )));
             }
@@ -160,7 +160,7 @@ async fn attempt(
         hold::expect_snapshot(access, copy.snapshot).await?;
         let schema = access.schema(copy.snapshot).await?;
         survey::expect_unchanged(access, &schema, &copy).await?;
-        tracing::info!(snapshot = %copy.snapshot, "continuing the first copy");
+        tracing::info!(snapshot = %copy.snapshot, "continuing the initial load");
         schema
     } else {
         begin(access, journal, &mut copy).await?
@@ -195,8 +195,8 @@ async fn begin(
     copy.claims.extend(claims);
     journal.save_first_copy(Some(copy.clone())).await?;
     journal.save_selection(Selection::from_settings(&access.context.settings)).await?;
-    tracing::info!(%snapshot, tables = missing.len(), "the first copy creates the tables");
-    access.context.replication.set_startup_wait("the first copy: it creates the tables".to_owned());
+    tracing::info!(%snapshot, tables = missing.len(), "the initial load creates the tables");
+    access.context.replication.set_startup_wait("the initial load: creating the tables".to_owned());
     let missing = creation_order(&missing);
     let mut groups = Vec::from_iter(missing.chunks(OBJECTS_PER_RENEWAL));
     if groups.is_empty() {

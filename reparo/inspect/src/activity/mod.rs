@@ -83,7 +83,7 @@ async fn read_cascades(activity: &mut Activity, range: &CheckedRange) {
     match Cascades::read(range).await {
         Ok(cascades) => activity.cascades = cascades,
         Err(error) => {
-            let note = format!("the commands may lack tables that cascades changed: {error}");
+            let note = format!("the commands may omit tables changed by cascades: {error}");
             activity.summary.notes.push(note);
         }
     }

@@ -91,7 +91,8 @@ pub(super) async fn read_range(
         activity.forgotten_ddls.max(pass.finder.detector.forgotten_statements())
     {
         activity.summary.notes.push(format!(
-            "note: the lists lack up to {forgotten} DDLs that removed data. Choose a shorter range"
+            "note: the lists omit up to {forgotten} DDLs that removed data. Choose a shorter \
+             range"
         ));
     }
     if activity.interval != settings.interval {

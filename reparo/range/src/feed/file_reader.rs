@@ -88,7 +88,8 @@ impl FileReader {
                 if self.looks_ahead
                     && let Err(error) = self.add_later_doubts(&mut batch.remarks.doubts)
                 {
-                    tracing::warn!(%error, "cannot look for doubts after the end of the range");
+                    tracing::warn!(%error, "cannot check for suspect tables after the end of the \
+                        range");
                 }
                 batch.complete_through = self.through;
                 batch.is_last = true;

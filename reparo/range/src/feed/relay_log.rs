@@ -173,9 +173,8 @@ impl RelayReader {
     fn select(&self, decoded: Decoded) -> Result<Option<Event>, Error> {
         match decoded {
             Decoded::Partial(event) if self.needs_definitions => {
-                let why =
-                    "the original drainer has written this relay log, without table definitions"
-                        .to_owned();
+                let why = "this relay log was written by the Go drainer, without table definitions"
+                    .to_owned();
                 Err(Error::NoDefinition { commit_ts: event.commit_ts(), why })
             }
             Decoded::Partial(Event::Ddl(ddl)) => {

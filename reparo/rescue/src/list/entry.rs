@@ -95,7 +95,7 @@ pub(crate) fn warning_of_choice(incident: &Incident) -> Option<String> {
     (run.choice.is_some() && GroupId::parse(&incident.id()).is_none()).then(|| {
         format!(
             "only -where has chosen these transactions, by {} of their {} changed rows. The rescue \
-         takes back ALL their changes",
+             undoes ALL their changes",
             run.matching_rows,
             run.rows.values().sum::<u64>()
         )

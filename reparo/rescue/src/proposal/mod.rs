@@ -243,7 +243,8 @@ impl Proposal {
             let is_rescued = has_all(&answers.rescued, group);
             ensure!(
                 !has_all(&answers.own, group) || !answers.given.except.contains(&group.id),
-                "-except {}: an earlier rescue has taken this group back. Run its -revert first. Nothing was changed",
+                "-except {}: an earlier rescue has undone this group. Run its -revert first. \
+                 Nothing was changed",
                 group.id
             );
             if is_rescued && group.label == Label::Kept && group.reason != Reason::Excepted {

@@ -113,7 +113,7 @@ impl Request {
         };
         ensure!(
             !cluster.session.is_sqlite() || request.ddls().next().is_none(),
-            "in SQLite, a rescue takes no DDL back. Nothing was changed"
+            "in SQLite, a rescue cannot undo DDL. Nothing was changed"
         );
         answers::check(&request.incidents, &cluster.settings)?;
         Ok(request)

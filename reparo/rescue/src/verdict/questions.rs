@@ -122,8 +122,8 @@ impl Questions {
             }
             if self.given_counters.iter().any(|given| given.is_same_name(name)) {
                 lines.push(format!(
-                    "Some changes of {name} are no difference, such as one to NULL. If their values \
-                     are right, run this once more, with -keep-newer in the place of -counters."
+                    "Some changes to {name} are not increments (one to NULL, for example). To keep \
+                     the current values, rerun with -keep-newer instead of -counters."
                 ));
                 continue;
             }

@@ -65,7 +65,7 @@ impl DatabaseWriter {
         if resume_point.is_resumed && start > range.requested_range.after {
             tracing::info!(
                 "resuming an interrupted restore: everything up to {start} ({}) is already \
-                 restored (-restart starts anew)",
+                 restored (-restart starts over)",
                 local_time(start.ts())
             );
         } else if resume_point.is_resumed {

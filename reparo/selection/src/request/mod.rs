@@ -47,8 +47,8 @@ impl Request {
     /// [`Error::Config`], which names the flags.
     pub fn check_undo(&self) -> Result<(), Error> {
         if self.undo.options.with_dependents && self.undo.overwrite_conflicts {
-            let text = "-with-dependents takes later transactions back as a whole, -overwrite \
-                        only in the selected rows: give one of them";
+            let text = "-with-dependents undoes later transactions in full, -overwrite only in the \
+                        selected rows: give one of them";
             return Err(Error::Config(text.to_owned()));
         }
         if self.undo.options.with_ddl { self.check_ddl_undo() } else { Ok(()) }
@@ -56,8 +56,8 @@ impl Request {
 
     fn check_ddl_undo(&self) -> Result<(), Error> {
         if self.transactions.len() != 1 {
-            let text = "-with-ddl takes back one DDL: name it with -txn COMMIT_TS, which \
-                        `reparo activity` shows. Undo several DDLs one by one, the newest first";
+            let text = "-with-ddl undoes one DDL: name it with -txn COMMIT_TS, which `reparo \
+                        activity` shows. Undo several DDLs one by one, the newest first";
             return Err(Error::Config(text.to_owned()));
         }
         let undo = &self.undo;

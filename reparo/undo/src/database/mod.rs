@@ -405,7 +405,7 @@ async fn record_start(
         if undo.done != done {
             return Err(UndoError::TakenOver.into());
         }
-        tracing::info!("resuming: {done} of {total} changes are done (-restart starts anew)");
+        tracing::info!("resuming: {done} of {total} changes are done (-restart starts over)");
         return Ok(());
     };
     table.save_start(undo, taken_back.as_ref(), settings.restart).await?;

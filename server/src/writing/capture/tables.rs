@@ -42,8 +42,8 @@ pub(crate) async fn save(
             return Err(Error::Config(format!("abandon-old-tables is in the future: {through}")));
         }
         captured.narrow_after(watermark);
-        tracing::warn!(after = %watermark, "because of abandon-old-tables, this pump lacks the \
-            later changes of the tables that it no longer selects");
+        tracing::warn!(after = %watermark, "because of abandon-old-tables, this pump is missing \
+            the later changes of the tables that it no longer selects");
     }
     let others = OtherCaptures::read(registry, node.id()).await?;
     others.mark_if_shared(tables, store, node)?;

@@ -203,7 +203,7 @@ async fn a_first_copy_refuses_what_is_wrong_and_outlasts_a_full_destination_and_
          MYSQL_ERRNO = 1114",
     )?;
     replica.launch(&["-copy"])?;
-    replica.wait_for("the first copy waits")?;
+    replica.wait_for("the initial load is waiting")?;
     ensure!(source.holds_gc());
     replica.expect_refusal(&[], "Continue it with -source and -copy")?;
     server.sql("DROP TRIGGER types.no_room")?;

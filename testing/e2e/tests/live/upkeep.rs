@@ -198,11 +198,12 @@ pub(crate) fn under_faults(site: &mut Site) -> Result<()> {
         ))?;
     }
     replica.launch(&["-copy", "-c=1"])?;
-    replica.wait_for("continuing the first copy")?;
+    replica.wait_for("continuing the initial load")?;
     site.source.start(TidbPart::Tidb)?;
-    replica.wait_for("the first copy is complete")?;
+    replica.wait_for("the initial load is complete")?;
     ensure!(
-        replica.log().contains("the first copy waits") && !replica.log().contains("begins again"),
+        replica.log().contains("the initial load is waiting")
+            && !replica.log().contains("begins again"),
         "{}",
         replica.log()
     );

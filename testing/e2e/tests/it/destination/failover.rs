@@ -112,12 +112,12 @@ async fn a_known_drainer_starts_anew_if_its_settings_ask_for_it() {
 
     let from_now = ["-initial-commit-ts=-1"];
     drainer = setup.start_drainer(&server, "", &from_now);
-    drainer.wait_for_output("starting anew", LIMIT).unwrap();
+    drainer.wait_for_output("starting over, as configured", LIMIT).unwrap();
     wait_for_checkpoint(&mut drainer, setup.source.last_commit(), || checkpoint(&server));
     drainer.stop(LIMIT).unwrap();
 
     drainer = setup.start_drainer(&server, "[syncer.to.checkpoint]\nschema = 'second'", &from_now);
-    drainer.wait_for_output("starting anew", LIMIT).unwrap();
+    drainer.wait_for_output("starting over, as configured", LIMIT).unwrap();
     drainer.wait_for_output("replicating", LIMIT).unwrap();
     drainer.stop(LIMIT).unwrap();
 

@@ -57,7 +57,7 @@ fn freeze_first_copy(source: &Source, folder: &Folder) -> Result<()> {
          MYSQL_ERRNO = 1114",
     )?;
     replica.launch(&["-copy"])?;
-    replica.wait_for("the first copy waits")?;
+    replica.wait_for("the initial load is waiting")?;
     replica.kill9();
     server.sql("DROP TRIGGER types.no_room")?;
     folder.save_databases("copying.sql", &server);

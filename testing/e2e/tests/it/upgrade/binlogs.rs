@@ -155,7 +155,7 @@ fn finish_a_first_copy(site: &mut Site) -> Result<()> {
     drainer.start(Today)?;
     drainer.replica.wait_for_repairs(site.source.last_commit())?;
     let log = drainer.replica.log();
-    ensure!(log.contains("continuing the first copy") && !log.contains("begins again"), log);
+    ensure!(log.contains("continuing the initial load") && !log.contains("begins again"), log);
     site.newcomer = Some(newcomer);
     site.check("today's drainer has finished the first copy").map(drop)
 }

@@ -115,7 +115,7 @@ fn a_failed_copy_starts_over_and_keeps_its_finished_tables() -> Result<()> {
     )?;
     assert_eq!(written, "2\n", "{}", copy.replica.log());
     copy.expect_success(&COPY_ANEW)?;
-    ensure!(!copy.replica.log().contains("no record of a first copy"));
+    ensure!(!copy.replica.log().contains("no record of an initial load"));
     Ok(())
 }
 
@@ -125,7 +125,7 @@ fn starting_over_deletes_no_foreign_row_and_outlasts_a_dropped_database() -> Res
     let mut copy = Failed::start()?;
     copy.server.sql("INSERT INTO shop.words VALUES ('mine')")?;
     copy.let_gc_pass();
-    copy.replica.expect_refusal(&COPY, "rows that the first copy has not written")?;
+    copy.replica.expect_refusal(&COPY, "rows that the initial load has not written")?;
     assert_eq!(copy.server.sql("SELECT * FROM shop.words")?, "mine\n");
     copy.server.sql("DELETE FROM shop.words")?;
     copy.replica.expect_refusal(&COPY, "Duplicate entry")?;
@@ -143,7 +143,7 @@ fn a_running_copy_claims_nothing_and_its_progress_renews_the_hold() -> Result<()
     )?;
     let mut replica = source.replica(None)?;
     replica.launch(&["-copy", "-copy-rate=40", "-copy-hold=5m", "-synced-check-time=0"])?;
-    replica.wait_for("the first copy creates the tables")?;
+    replica.wait_for("the initial load creates the tables")?;
     replica.wait_for_status(|status| status["FirstCopy"]["rows"].as_u64() > Some(0))?;
     let status: Value = serde_json::from_str(&replica.http("GET", "/status")?)?;
     ensure!(status["Synced"] == false && status["LastTS"] == 0, "{status}");
@@ -186,7 +186,7 @@ fn ignored_rows_stay_out_and_a_drainer_says_that_it_has_never_copied() -> Result
     let mut second = source.replica(Some(*server))?;
     second.syncer = second.syncer.replace("'root'", "'root', checkpoint.table = 'second'");
     second.start(&["-copy"])?;
-    expect_all(&second.log(), &["checkpoint.table is ignored", "no record of a first copy"])
+    expect_all(&second.log(), &["checkpoint.table is ignored", "no record of an initial load"])
 }
 
 #[test]

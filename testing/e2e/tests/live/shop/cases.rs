@@ -393,7 +393,7 @@ pub(super) fn double_fee(site: &mut Site) -> Result<()> {
     let fees = "-table shop.charges -where \"kind = 'fee'\"";
     ensure!(case.user.list(fees)?.len() == 1, case.user.transcript);
     let command = case.newest(fees)?;
-    case.run(&command, 1, "by 20 of their 40 changed rows. The rescue takes back ALL")?;
+    case.run(&command, 1, "by 20 of their 40 changed rows. The rescue undoes ALL")?;
     let all = case.user.list("-table shop.charges -where 'id > 0'")?;
     ensure!(all.iter().any(|one| one.contains("x40-whole-")), case.user.transcript);
     ensure!(all.iter().rev().map(|one| one.rsplit([' ', 'x']).nth(1)).is_sorted(), "{all:?}");

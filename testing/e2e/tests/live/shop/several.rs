@@ -206,7 +206,7 @@ pub(super) fn both_answers(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, TABLE, "UPDATE t SET v = v + 100")?;
     let command = case.newest("")? + " -yes";
     case.sql("UPDATE t SET v = IF(id = 1, NULL, v + 3) WHERE id < 3")?;
-    case.run(&format!("{command} -counters shop.t.v"), 1, "-keep-newer in the place of")?;
+    case.run(&format!("{command} -counters shop.t.v"), 1, "-keep-newer instead of")?;
     case.run(&format!("{command} -keep-newer shop.t.v"), 0, "0 rows")?;
     case.expect("SELECT v FROM t WHERE id < 4 ORDER BY id", "NULL 5 3")
 }

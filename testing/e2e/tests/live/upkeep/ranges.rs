@@ -101,7 +101,7 @@ pub(crate) fn any_key(site: &mut Site) -> Result<()> {
         ensure!(wait_until(PATIENCE, has_begun), "{}", replica.log());
         replica.kill9();
         replica.start(&["-copy"])?;
-        ensure!(replica.log().contains("continuing the first copy"), "{}", replica.log());
+        ensure!(replica.log().contains("continuing the initial load"), "{}", replica.log());
         let found = contents(&server)?;
         let difference = wanted.lines().zip(found.lines()).find(|(wanted, found)| wanted != found);
         ensure!(found == wanted, "{difference:?}");

@@ -33,8 +33,8 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
         drainer.and_then(|drainer| drainer.status.as_ref()?.failed_handshake.as_ref())
     {
         let text = format!("A client on {host} has failed at the TLS of its MySQL port.");
-        let advice =
-            "If that client lacks TLS 1.2, start the drainer with -mysql-own-certificate=false.";
+        let advice = "If that client does not support TLS 1.2, start the drainer with \
+             -mysql-own-certificate=false.";
         findings.add(Warning, "mysql-tls", text, advice);
     }
     let reported =

@@ -190,8 +190,8 @@ fn check_takeovers(takeovers: &[&Gap], findings: &mut Findings<'_>) {
         "It has replaced another pump, and lacks that pump's binlogs, which end at {end}. No \
          drainer needs them, but a restore from this pump must start later."
     );
-    let advice = "This is expected after a move from the original. Take a full backup, unless you \
-                  have one from after you replaced the last pump.";
+    let advice = "This is expected after a migration from the Go implementation. Take a full \
+                  backup, unless you have one from after you replaced the last pump.";
     findings.add(Warning, "gap", text, advice);
 }
 
