@@ -210,7 +210,6 @@ impl Verdict {
 mod tests {
     use super::*;
 
-    /// Plans store the digest, so a change would reopen closed incidents.
     #[test]
     fn one_row_is_singular_in_the_last_line() {
         let verdict = Verdict { returned_rows: 1, left_rows: 1, ..Verdict::default() };
@@ -218,6 +217,7 @@ mod tests {
         assert!(line.ends_with(": 1 row came back in this run, and 1 is left."), "{line}");
     }
 
+    /// Plans store the digest, so a change would reopen closed incidents.
     #[test]
     fn the_digest_of_a_dismissal_is_frozen() {
         let differences = vec!["a gap".to_owned(), "1 rows\n  such as v = 1".to_owned()];

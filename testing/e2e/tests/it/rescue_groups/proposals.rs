@@ -213,7 +213,7 @@ fn rows_that_need_no_write_are_read_from_the_database() -> Result<()> {
     let site = Site::after("BEGIN; UPDATE d.t SET v = 1; INSERT d.t VALUES (1001, 1, 1); COMMIT")?;
     let command = format!("{} -except others -yes", site.command);
     for rows in [1001, 0] {
-        assert!(site.run(&command, 0)?.contains(&format!("is undone: {rows} row")));
+        assert!(site.run(&command, 0)?.contains(&format!("is undone: {rows} rows")));
     }
     let unlogged = "UPDATE d.t SET v = 1 WHERE id IN (201, 1000); INSERT d.t VALUES (1001, 1, 1)";
     site.tidb.client().sql(unlogged)?;

@@ -327,7 +327,7 @@ pub(super) fn columns_and_then_a_schema_load(site: &mut Site) -> Result<()> {
     let mut case =
         Case::new(site, &format!("{create}; INSERT t $ROWS i, i, i, i FROM n"), &accident)?;
     let command = case.newest("")? + " -yes";
-    case.run(&command, 1, " left")?;
+    case.run(&command, 1, " left.")?;
     case.expect("SELECT * FROM t WHERE id < 3", "1 NULL NULL NULL 2 2 0 2")?;
     case.expect("SELECT SUM(v = id), SUM(w = id) FROM t", "99 98")
 }

@@ -79,7 +79,7 @@ pub(super) fn actions_that_missed_children(site: &mut Site) -> Result<()> {
     let command = case.newest("")? + " -yes";
     case.sql("DELETE FROM p WHERE id = 1; UPDATE p SET id = 1002 WHERE id = 2")?;
     for rows in [100, 0] {
-        case.run(&command, 0, &format!("is undone: {rows} row"))?;
+        case.run(&command, 0, &format!("is undone: {rows} rows"))?;
     }
     case.expect("SELECT p FROM c WHERE id < 4 ORDER BY id", "NULL 1002 3")
 }

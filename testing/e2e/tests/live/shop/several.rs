@@ -184,7 +184,7 @@ pub(super) fn answer_of_a_part(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, TABLE, "UPDATE t SET v = v + 100")?;
     let command = case.newest("")? + " -yes";
     case.sql("UPDATE t SET v = v + 3 WHERE id = 1")?;
-    case.run(&format!("{command} -table shop.t -where id=1 -counters shop.t.v"), 0, "1 row")?;
+    case.run(&format!("{command} -table shop.t -where id=1 -counters shop.t.v"), 0, " 1 row came back")?;
     case.run(&command, 0, "The incident is undone: 99 rows")?;
     case.expect("SELECT SUM(v) FROM t", "5053")
 }
@@ -231,7 +231,7 @@ pub(super) fn chance(site: &mut Site) -> Result<()> {
     let command = case.newest("")? + " -yes";
     case.sql("UPDATE t SET v = v - 1 WHERE id = 1")?;
     case.run(&command, 1, "-counters shop.t.v\n")?;
-    case.run(&format!("{command} -counters shop.t.v"), 0, "1 row")?;
+    case.run(&format!("{command} -counters shop.t.v"), 0, " 1 row came back")?;
     case.expect("SELECT SUM(v) FROM t", "5049")
 }
 
