@@ -337,7 +337,7 @@ impl Context {
         quiet_for > self.settings.synced_after
             && self.running_first_copy().is_none()
             && self.halt().is_none()
-            && !self.doubts.get().is_some_and(Doubts::has_tables_aside)
+            && !self.doubts.get().is_some_and(Doubts::has_quarantined_tables)
     }
 
     /// The current time according to PD. An embedded cluster uses the local clock, because it may

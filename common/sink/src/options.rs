@@ -71,7 +71,7 @@ pub struct SinkOptions {
     /// Quarantine a table instead of failing when the downstream rejects one of its changes. The
     /// caller must copy the table, and then call [`Doubts::take_back`](crate::Doubts::take_back).
     /// Has no effect without `keep_checkpoint`.
-    pub sets_tables_aside: bool,
+    pub quarantines_tables: bool,
     /// Detect downstream-only unique indexes, and report each row that a change displaces through
     /// one of them. In SQLite, also preserve the values of downstream-only columns.
     pub guards_own_rows: bool,
@@ -117,7 +117,7 @@ impl Default for SinkOptions {
             change_filter: None,
             expects_repairs: false,
             guards_own_rows: false,
-            sets_tables_aside: false,
+            quarantines_tables: false,
         }
     }
 }

@@ -335,7 +335,7 @@ impl Sink {
         // Around a DDL, the name may belong to another table. The doubt alone then gets the repair.
         if ddls.is_empty() && self.unfinished_ddls.is_empty() {
             for doubt in undecodable {
-                self.doubts.set_aside_for_missing_rows(doubt).await?;
+                self.doubts.quarantine_for_missing_rows(doubt).await?;
             }
         }
         let ticket = match &mut self.backend {
@@ -418,7 +418,7 @@ impl Sink {
     /// # Errors
     /// If the downstream cannot be written.
     pub async fn save_checkpoint(&mut self, mut checkpoint: Checkpoint) -> Result<(), Error> {
-        checkpoint.consistent &= !self.doubts.has_tables_aside();
+        checkpoint.consistent &= !self.doubts.has_quarantined_tables();
         self.doubts.save().await?;
         let due_sequences: Vec<_> = self
             .sequences

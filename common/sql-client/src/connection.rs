@@ -180,7 +180,7 @@ impl Connection {
     }
 
     /// Like [`Connection::execute_in_transaction`], but without a timeout, for full table scans.
-    pub async fn execute_search(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
+    pub async fn execute_without_timeout(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         self.execute_row_statement(sql, TimeLimit::None).await
     }
 

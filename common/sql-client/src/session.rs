@@ -217,7 +217,7 @@ impl Session {
             return self.execute(&sql).await.map(|_| None);
         };
         let sql = Arc::new(sql);
-        connection.execute_search(&sql).await.map_err(Error::in_statement(&sql))?;
+        connection.execute_without_timeout(&sql).await.map_err(Error::in_statement(&sql))?;
         Ok(connection.take_changed_value(schema, table).await)
     }
 

@@ -106,7 +106,7 @@ impl<'a> CatchUp<'a> {
                 let destination = &self.access.destination;
                 let options = SinkOptions {
                     expects_repairs: false,
-                    sets_tables_aside: false,
+                    quarantines_tables: false,
                     ..self.access.sink_options()
                 };
                 let options = self.checkpoint.options(destination, options);

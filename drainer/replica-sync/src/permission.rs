@@ -57,8 +57,8 @@ impl Access {
         let doubts = self.doubts_about(&state.name);
         let is_wanted = request.repairs || (self.settings.repair && !state.is_lossy);
         // A quarantined table gets no changes, so repaired rows would not stay equal.
-        let is_set_aside = doubts.iter().any(|doubt| doubt.cause == DoubtCause::SetAside);
-        is_wanted && !is_set_aside && self.protection(state, &doubts).is_none()
+        let is_quarantined = doubts.iter().any(|doubt| doubt.cause == DoubtCause::SetAside);
+        is_wanted && !is_quarantined && self.protection(state, &doubts).is_none()
     }
 
     pub(super) fn awaits_repair(&self, state: &TableState) -> bool {

@@ -218,7 +218,7 @@ pub(super) fn review(
 
 /// Stops waiting for the copy of each table that is quarantined, but no longer replicated.
 async fn leave_unselected_behind(access: &Access) -> Result<(), Failure> {
-    if !access.doubts.has_tables_aside() {
+    if !access.doubts.has_quarantined_tables() {
         return Ok(());
     }
     let position = access.context.replication.applied_through();

@@ -114,11 +114,11 @@ fn record_verdict(
     state.refusal = None;
     state.differences = None;
     state.notes = notes;
-    let set_aside = doubts.iter().find(|doubt| doubt.cause == DoubtCause::SetAside);
-    state.notes.extend(set_aside.map(|doubt| doubt.reason.clone()));
+    let quarantined = doubts.iter().find(|doubt| doubt.cause == DoubtCause::SetAside);
+    state.notes.extend(quarantined.map(|doubt| doubt.reason.clone()));
     // The reason why a copy has failed stays for as long as the table needs one.
     let needs_copy = state.is_suspended
-        || set_aside.is_some()
+        || quarantined.is_some()
         || matches!(outcome, Outcome::NeedsCopy | Outcome::Differs { refusal: None });
     state.problem.take_if(|problem| !(needs_copy && problem.starts_with(TableReport::NOT_COPIED)));
     match outcome {
@@ -136,7 +136,7 @@ fn record_verdict(
     }
     state.differences = Some((as_of, differences));
     // A second comparison could not repair a quarantined table, either.
-    if may_repair || set_aside.is_some() {
+    if may_repair || quarantined.is_some() {
         state.tried_at = state.tried_at.max(as_of);
     }
     // Without -repair, the doubt would forbid the repair that is under way.

@@ -64,7 +64,7 @@ pub struct SourceSettings {
 impl SourceSettings {
     /// Whether replication may quarantine a table and continue without it, because a repair will
     /// copy it.
-    pub fn sets_tables_aside(&self) -> bool {
+    pub fn quarantines_tables(&self) -> bool {
         self.repair && self.repairs_per_day > 0 && !self.has_own_definitions
     }
 }

@@ -28,7 +28,7 @@ pub enum RelayError {
     /// The log has been applied, but quarantined tables are missing earlier changes.
     #[error("these tables are set aside, and lack changes: {}. The other tables have all changes \
              up to commit_ts {through}", tables.join(", "))]
-    TablesSetAside {
+    TablesQuarantined {
         /// As `DATABASE.TABLE`.
         tables: Vec<String>,
         /// The end of the log.

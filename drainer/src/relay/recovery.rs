@@ -39,7 +39,7 @@ pub(crate) async fn recover(
     // Do not quarantine tables, because they cannot be copied again without the upstream. After an
     // error, the operator can fix the table and rerun the recovery.
     let options = SinkOptions {
-        sets_tables_aside: false,
+        quarantines_tables: false,
         // Only the end of the log is guaranteed to be past all rows that a killed parallel run
         // wrote.
         opened_at: if settings.keeps_transactions_whole() { CommitTs::MAX } else { CommitTs::ZERO },
@@ -90,12 +90,12 @@ pub(crate) async fn recover(
     if checkpoint.is_none_or(|checkpoint| !checkpoint.consistent || checkpoint.commit_ts < end) {
         recovery.save_checkpoint(end, true).await?;
     }
-    let mut set_aside = recovery.sink.doubts().list();
-    set_aside.retain(|doubt| doubt.cause == DoubtCause::SetAside);
+    let mut quarantined = recovery.sink.doubts().list();
+    quarantined.retain(|doubt| doubt.cause == DoubtCause::SetAside);
     recovery.sink.close().await.map_err(|source| Error::ApplyFailed { after: end, source })?;
-    if !set_aside.is_empty() {
-        let tables = set_aside.iter().map(Doubt::name).collect();
-        return Err(RelayError::TablesSetAside { tables, through: end }.into());
+    if !quarantined.is_empty() {
+        let tables = quarantined.iter().map(Doubt::name).collect();
+        return Err(RelayError::TablesQuarantined { tables, through: end }.into());
     }
     Ok(end)
 }

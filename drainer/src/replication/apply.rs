@@ -163,7 +163,7 @@ impl Applier {
         self.wait_for_sink(0).await?;
         if self.queue.durable().commit_ts > CommitTs::ZERO {
             let consistent = !self.is_mid_transaction
-                && !self.queue.sink.doubts().has_tables_aside()
+                && !self.queue.sink.doubts().has_quarantined_tables()
                 && !self.is_behind_an_earlier_run();
             self.write_checkpoint(Checkpoint { consistent, ..self.queue.durable() }).await?;
         }

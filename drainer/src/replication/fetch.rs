@@ -113,7 +113,7 @@ async fn fetch(
         memory_budget: settings.memory_budget,
         unknown_ddl: settings.unknown_ddl,
         passes_undecodable_rows: matches!(settings.destination, Output::Database(_))
-            && settings.source.as_ref().is_some_and(SourceSettings::sets_tables_aside),
+            && settings.source.as_ref().is_some_and(SourceSettings::quarantines_tables),
         // Kafka messages contain the values of virtual columns, as in the Go implementation.
         virtual_values: matches!(settings.destination, Output::Topic(_)),
         observer: Some(context.metrics.receive_observer()),

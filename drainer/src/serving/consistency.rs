@@ -26,7 +26,7 @@ pub(super) fn exceptions(context: &Context) -> Option<Vec<Exception>> {
     let Output::Database(_) = context.settings.destination else { return None };
     let position = context.applied_through().max(context.position());
     let doubts = context.tables_in_doubt();
-    let set_aside = doubts.iter().filter(|doubt| doubt.cause == DoubtCause::SetAside).count();
+    let quarantined = doubts.iter().filter(|doubt| doubt.cause == DoubtCause::SetAside).count();
     let all = [
         (Exception::Parallel, !context.settings.keeps_transactions_whole()),
         (Exception::EarlierRun, context.consistent_from.get().is_none_or(|from| position < *from)),
@@ -36,8 +36,8 @@ pub(super) fn exceptions(context: &Context) -> Option<Vec<Exception>> {
             Exception::Repair,
             context.tables.reports(Detail::Summary).iter().any(|table| table.awaits_copy),
         ),
-        (Exception::SetAside, set_aside > 0),
-        (Exception::Doubt, doubts.len() > set_aside),
+        (Exception::SetAside, quarantined > 0),
+        (Exception::Doubt, doubts.len() > quarantined),
     ];
     Some(all.into_iter().filter_map(|(exception, applies)| applies.then_some(exception)).collect())
 }

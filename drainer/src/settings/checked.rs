@@ -109,7 +109,10 @@ impl Settings {
             })),
             guards_own_rows: self.source.is_some(),
             expects_repairs: self.source.is_some(),
-            sets_tables_aside: self.source.as_ref().is_some_and(SourceSettings::sets_tables_aside),
+            quarantines_tables: self
+                .source
+                .as_ref()
+                .is_some_and(SourceSettings::quarantines_tables),
         }
     }
 

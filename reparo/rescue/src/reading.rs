@@ -8,7 +8,7 @@ use binlog_catalog::TableFilter;
 use binlog_catalog::names::QualifiedName;
 use binlog_range::{CheckedRange, Error as RangeError, Selection};
 use binlog_row_changes::side_table::CopiedTable;
-use binlog_row_history::{Facts, History, Plan, Targets};
+use binlog_row_history::{History, Inputs, Plan, Targets};
 use binlog_runner::Context;
 use binlog_runner::read_events::read_batches;
 use binlog_types::{CommitTs, Range};
@@ -65,9 +65,9 @@ pub(crate) async fn collect(
 ) -> Result<Collected> {
     let mut renamed = Names::new();
     loop {
-        let facts =
-            Facts { tables: renamed.clone(), ..facts_of(cluster, foreseen, context).await? };
-        let found = read_history(cluster, plans, own, facts, through, context).await?;
+        let inputs =
+            Inputs { tables: renamed.clone(), ..inputs_of(cluster, foreseen, context).await? };
+        let found = read_history(cluster, plans, own, inputs, through, context).await?;
         match found.history.missing_tables() {
             missing if missing.is_empty() => return Ok(found),
             missing => renamed.extend(missing),
@@ -87,61 +87,61 @@ impl Collected {
     }
 }
 
-/// The facts that come from the database.
-async fn facts_of(
+/// The inputs that come from the database.
+async fn inputs_of(
     cluster: &mut Cluster,
     foreseen: &[&HarmfulDdl],
     context: &Context,
-) -> Result<Facts> {
-    let mut facts = Facts { memory: cluster.settings.memory.clone(), ..Facts::default() };
+) -> Result<Inputs> {
+    let mut inputs = Inputs { memory: cluster.settings.memory.clone(), ..Inputs::default() };
     if !cluster.session.is_sqlite() {
-        facts.foreign_keys = cluster.session.enforced_foreign_keys().await?;
-        facts.copies = read_copied_tables(&mut cluster.session).await?;
+        inputs.foreign_keys = cluster.session.enforced_foreign_keys().await?;
+        inputs.copies = read_copied_tables(&mut cluster.session).await?;
         let pd = cluster.settings.range.cluster.pd().await?;
-        facts.compares_bytes = context.old_collations || binlog_cluster::compares_bytes(pd).await;
+        inputs.compares_bytes = context.old_collations || binlog_cluster::compares_bytes(pd).await;
     }
     for HarmfulDdl { ddl, tables, .. } in foreseen {
         for table in tables {
             let id = table.table.id;
-            if facts.copies.iter().any(|copy| (copy.job, copy.table) == (ddl.job_id, id)) {
+            if inputs.copies.iter().any(|copy| (copy.job, copy.table) == (ddl.job_id, id)) {
                 continue;
             }
-            facts.copies.push(CopiedTable::foreseen(ddl.job_id, ddl.commit_ts, id));
+            inputs.copies.push(CopiedTable::foreseen(ddl.job_id, ddl.commit_ts, id));
             if !cluster.session.has_table(&table.schema, &table.table.name).await? {
-                facts.foreign_keys.extend(parts::enforced_keys(table));
+                inputs.foreign_keys.extend(parts::enforced_keys(table));
             }
         }
     }
-    Ok(facts)
+    Ok(inputs)
 }
 
 async fn read_history(
     cluster: &mut Cluster,
     plans: &mut Plans,
     own: &[usize],
-    mut facts: Facts,
+    mut inputs: Inputs,
     through: CommitTs,
     context: &Context,
 ) -> Result<Collected> {
-    let related = related_plans(&plans.all, own, &facts);
-    facts.tables = &facts.with_relatives(&tables_of(&plans.all, &related)) | &facts.tables;
-    let opened = open(cluster, &plans.all, [own, &related], &facts, through).await?;
+    let related = related_plans(&plans.all, own, &inputs);
+    inputs.tables = &inputs.with_relatives(&tables_of(&plans.all, &related)) | &inputs.tables;
+    let opened = open(cluster, &plans.all, [own, &related], &inputs, through).await?;
     let Opened { source, tables, lacks_relatives } = opened;
-    facts.is_captured = source.feed.is_captured();
+    inputs.is_captured = source.feed.is_captured();
     for at in 0..plans.all.len() {
         let plan = &plans.all[at];
         let is_whole =
-            plan.first > source.range.after && (facts.is_captured || !plan.needs_capture);
+            plan.first > source.range.after && (inputs.is_captured || !plan.needs_capture);
         if !related.contains(&at) || !is_whole && !own.contains(&at) {
-            facts.settled.push(plan.clone());
+            inputs.settled.push(plan.clone());
             continue;
         }
         plans.load_transactions(&mut cluster.session, at).await?;
-        facts.own.extend(own.contains(&at).then_some(facts.plans.len()));
-        facts.plans.push(plans.all[at].clone());
+        inputs.own.extend(own.contains(&at).then_some(inputs.plans.len()));
+        inputs.plans.push(plans.all[at].clone());
     }
 
-    let mut history = History::new(facts);
+    let mut history = History::new(inputs);
     let selection = Selection { tables, ..Selection::default() };
     let all = TableFilter::default().with_undo_marks();
     let mut reader = source.feed.open_selective_reader(source.range, all, selection).await?;
@@ -172,12 +172,12 @@ fn tables_of(all: &[Plan], positions: &[usize]) -> Names {
 /// The plans whose mistakes or writes may be interleaved with those of the own plans. All other
 /// plans ended earlier or affect other databases. Table names are not compared, because they may
 /// have changed.
-fn related_plans(all: &[Plan], own: &[usize], facts: &Facts) -> Vec<usize> {
+fn related_plans(all: &[Plan], own: &[usize], inputs: &Inputs) -> Vec<usize> {
     let mut related = own.to_vec();
     loop {
         let plans = || related.iter().map(|at| &all[*at]);
         let start = plans().map(|plan| plan.first).min();
-        let tables = facts.with_relatives(&tables_of(all, &related));
+        let tables = inputs.with_relatives(&tables_of(all, &related));
         let is_near =
             |name: &QualifiedName| tables.iter().any(|one| one.database == name.folded().database);
         let is_related = |other: &Plan| {
@@ -211,7 +211,7 @@ async fn open(
     cluster: &Cluster,
     all: &[Plan],
     [own, related]: [&[usize]; 2],
-    facts: &Facts,
+    inputs: &Inputs,
     through: CommitTs,
 ) -> Result<Opened> {
     let latest = own.iter().map(|at| all[*at].first).min().unwrap_or(through);
@@ -226,8 +226,8 @@ async fn open(
     let names_tables = own.iter().all(|at| !all[*at].tables.is_empty());
     let mut last_error = None;
     for after in starts.into_iter().filter(|after| *after < latest) {
-        let copies = facts.copies.iter().filter(|copy| copy.commit_ts > after && copy.rows > 0);
-        let wanted = copies.map(|copy| copy.side.clone()).chain(facts.tables.clone()).collect();
+        let copies = inputs.copies.iter().filter(|copy| copy.commit_ts > after && copy.rows > 0);
+        let wanted = copies.map(|copy| copy.side.clone()).chain(inputs.tables.clone()).collect();
         for (names, lacks_relatives) in [(wanted, false), (tables_of(all, own), true)] {
             let tables = if names_tables { filter_of(names)? } else { TableFilter::default() };
             let settings = cluster.range(Range { after, through }, tables.clone());
@@ -266,7 +266,7 @@ impl Reading {
     /// Refuses to revert a plan whose writes also skipped the mistakes of a settled plan, whose
     /// history is gone.
     pub(crate) fn check_revert(&self) -> Result<()> {
-        let Some(id) = self.targets.facts().lost_plan().map(str::to_owned) else { return Ok(()) };
+        let Some(id) = self.targets.inputs().lost_plan().map(str::to_owned) else { return Ok(()) };
         bail!(
             "this rescue shares rows with that of {id}, whose history is gone. So it cannot be \
              reverted, and nothing was changed"

@@ -21,7 +21,7 @@ use binlog_runner::Context;
 use binlog_runner::read_events::read_events;
 use binlog_sql_client::error_class::{MISSING_OBJECT, server_code};
 use binlog_sql_client::literal;
-use binlog_state_tables::own_tables::{UNDO, mark_statement};
+use binlog_state_tables::own_tables::{UNDO, marker_row_upsert};
 use binlog_types::{Range, RecordId, TableId, Ts};
 
 use crate::cluster::Cluster;
@@ -94,7 +94,7 @@ pub(crate) async fn stop(cluster: &mut Cluster, harmful: &HarmfulDdl) -> Result<
         let result = alter(cluster, harmful, &name, "TTL_ENABLE = 'OFF'").await;
         result.map_err(anyhow::Error::msg).context("cannot turn the TTL off")?;
     }
-    let mark = mark_statement(&cluster.session, &id, "ttl-off", &id, harmful.ddl.commit_ts);
+    let mark = marker_row_upsert(&cluster.session, &id, "ttl-off", &id, harmful.ddl.commit_ts);
     cluster.session.execute(&mark).await?;
     Ok(())
 }

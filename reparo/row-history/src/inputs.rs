@@ -11,12 +11,12 @@ use binlog_types::{CommitTs, JobId, RecordId};
 
 use crate::plan::{Answer, DdlMistake, Plan, Resolution};
 
-/// A set of indexes into [`Facts::plans`].
+/// A set of indexes into [`Inputs::plans`].
 pub type PlanSet = BTreeSet<usize>;
 
 /// The input of a [`History`](crate::History).
 #[derive(Debug, Default)]
-pub struct Facts {
+pub struct Inputs {
     /// The plans whose mistakes all fall within the history.
     pub plans: Vec<Plan>,
     /// The *own* plans: those whose rows the current command writes.
@@ -37,7 +37,7 @@ pub struct Facts {
     pub memory: MemoryLimits,
 }
 
-impl Facts {
+impl Inputs {
     /// Returns a settled plan that has shared rows with an own plan. Without its mistakes, the
     /// targets would differ from those of earlier runs.
     pub fn lost_plan(&self) -> Option<&str> {

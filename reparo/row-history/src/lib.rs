@@ -7,7 +7,7 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! 1. `plan` defines which changes are mistakes. All other changes are *kept*. `facts` holds all
+//! 1. `plan` defines which changes are mistakes. All other changes are *kept*. `inputs` holds all
 //!    plans and the remaining inputs. The *own* plans are those that the current command executes.
 //! 2. `history` collects the changes, and tracks their tables across DDLs.
 //! 3. `labels` assigns a role to each change, and sorts the changes by row.
@@ -18,8 +18,8 @@
 
 mod constraints;
 mod equality;
-mod facts;
 mod history;
+mod inputs;
 mod labels;
 mod plan;
 mod replay;
@@ -28,8 +28,8 @@ mod targets;
 #[cfg(test)]
 mod tests;
 
-pub use facts::{Facts, PlanSet};
 pub use history::History;
+pub use inputs::{Inputs, PlanSet};
 pub use labels::Remarks;
 pub use plan::{Answer, DdlMistake, Part, Plan, Reference, Resolution, Run};
 pub use target::{Conflict, Fate, Obstacle, OldRow, Question, Removal, Target, whole_rows_of};

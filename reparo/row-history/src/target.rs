@@ -10,7 +10,7 @@ use binlog_row_changes::guarded_change::{Guard, GuardedChange};
 use binlog_row_changes::split_updates::Link;
 use binlog_types::{CommitTs, local_time};
 
-use crate::facts::PlanSet;
+use crate::inputs::PlanSet;
 
 /// One keyed row, or several identical keyless rows. All images have the current columns, and are
 /// `None` if the row does not exist at that point.
@@ -157,7 +157,7 @@ pub enum Removal {
 /// A row that is still in a side table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OldRow {
-    /// The index into [`Facts::copies`](crate::Facts::copies).
+    /// The index into [`Inputs::copies`](crate::Inputs::copies).
     pub copy: usize,
     /// Its row number in the side table.
     pub number: u64,

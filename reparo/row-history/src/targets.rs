@@ -6,8 +6,8 @@ use binlog_error::Error;
 use binlog_render::masks::Masks;
 
 use crate::constraints::Decisions;
-use crate::facts::Facts;
 use crate::history::History;
+use crate::inputs::Inputs;
 use crate::labels::{LabelledChanges, Remarks};
 use crate::target::Target;
 use crate::{constraints, labels, replay};
@@ -35,8 +35,8 @@ impl Targets {
     }
 
     /// The inputs that the history was created with.
-    pub fn facts(&self) -> Arc<Facts> {
-        Arc::clone(&self.labelled.facts)
+    pub fn inputs(&self) -> Arc<Inputs> {
+        Arc::clone(&self.labelled.inputs)
     }
 
     /// Whether some rows may have to change in one transaction.
@@ -52,11 +52,11 @@ impl Targets {
         &mut self,
         mut each: impl FnMut(Target) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let facts = self.facts();
+        let inputs = self.inputs();
         let mut count = 0;
         replay::for_each_target(&mut self.labelled, |target| {
             count += 1;
-            self.decisions.apply(count - 1, target, &facts).map_or(Ok(()), &mut each)
+            self.decisions.apply(count - 1, target, &inputs).map_or(Ok(()), &mut each)
         })
     }
 }

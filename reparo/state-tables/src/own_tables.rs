@@ -46,7 +46,7 @@ pub async fn lock_server(session: &mut Session, timeout_seconds: u32) -> Result<
 /// A *marker row* is written in the same transaction as the user's rows. It appears in the binlogs,
 /// where it tells readers that the transaction is reparo's and not the application's. A marker
 /// written on its own publishes a state, such as the end of a `reparo rescue`.
-pub fn mark_statement(
+pub fn marker_row_upsert(
     session: &Session,
     id: &str,
     state: &str,

@@ -11,7 +11,7 @@ use binlog_row_changes::side_table::{CopiedTable, RowState};
 use binlog_sink::BEGIN_SQL;
 use binlog_sql_client::Session;
 use binlog_sql_client::names::mysql_table;
-use binlog_state_tables::own_tables::mark_statement;
+use binlog_state_tables::own_tables::marker_row_upsert;
 use binlog_types::{CommitTs, JobId, TableId};
 
 use crate::journal::{JOURNAL, NEW_IDS};
@@ -95,7 +95,7 @@ pub async fn hold_side_rows(
 /// Begins a transaction with the undo's marker, and returns the quoted name of the side table.
 async fn begin(session: &mut Session, copy: &CopiedTable) -> Result<String, Error> {
     let id = format!("{DDL_UNDO_PREFIX}{}", copy.commit_ts);
-    let mark = mark_statement(session, &id, "ddl", &id, copy.commit_ts);
+    let mark = marker_row_upsert(session, &id, "ddl", &id, copy.commit_ts);
     session.execute(&format!("{BEGIN_SQL}; {mark}")).await.map_err(failed)?;
     Ok(mysql_table(&copy.side.database, &copy.side.table))
 }

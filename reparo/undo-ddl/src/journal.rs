@@ -12,7 +12,7 @@ use binlog_error::undo_ddl::DdlUndoError;
 use binlog_sink::BEGIN_SQL;
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::{OwnTable, literal};
-use binlog_state_tables::own_tables::{UNDO, mark_statement};
+use binlog_state_tables::own_tables::{UNDO, marker_row_upsert};
 use binlog_types::{CommitTs, TableId};
 
 use super::server::{Server, failed, parse, text_rows, unreadable};
@@ -211,7 +211,7 @@ pub(super) async fn write_mark(
     ddl: CommitTs,
     state: &str,
 ) -> Result<(), Error> {
-    let sql = mark_statement(
+    let sql = marker_row_upsert(
         &server.session,
         &format!("{DDL_UNDO_PREFIX}{ddl}"),
         state,

@@ -2,7 +2,7 @@
 //!
 //! Some DDLs are replayed after a crash, so each entry records the last DDL that was applied to it.
 
-mod aside;
+mod quarantine;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -371,7 +371,7 @@ impl List {
     pub(super) fn remove(&mut self, name: &str, ends: impl Fn(&Doubt) -> bool) -> bool {
         let before = self.entries.len();
         self.entries.retain(|entry| {
-            entry.is_set_aside() || !entry.is_doubt_about(name) || !ends(&entry.doubt)
+            entry.is_quarantined() || !entry.is_doubt_about(name) || !ends(&entry.doubt)
         });
         self.entries.len() < before
     }

@@ -3,16 +3,16 @@
 //!
 //! [`Doubts`] is the handle shared by a sink, its connections and its caller. `list` holds the
 //! flags and tracks their tables across DDLs, and `store` persists the list next to the checkpoint.
-//! `aside` quarantines a table whose change the downstream rejects, if the `policy` allows it.
+//! `quarantine` quarantines a table whose change the downstream rejects, if the `policy` allows it.
 //! `taken_names` handles a DDL whose new table, column or index already exists downstream.
 //!
 //! **Invariant:** a flag is saved before any checkpoint or intent that would let a later run skip
 //! past its cause.
 
-mod aside;
 mod list;
 mod names;
 mod policy;
+mod quarantine;
 mod store;
 mod taken_names;
 #[cfg(test)]

@@ -18,7 +18,7 @@ pub(super) struct Policy {
 impl Policy {
     pub(super) fn of(options: &SinkOptions, own_tables: Vec<String>) -> Self {
         Policy {
-            is_on: options.sets_tables_aside && options.keep_checkpoint,
+            is_on: options.quarantines_tables && options.keep_checkpoint,
             filter: options.change_filter.clone(),
             skips_missing_columns: options.skip_missing_columns,
             own_tables,

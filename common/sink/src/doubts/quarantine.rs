@@ -15,13 +15,13 @@ use crate::refusal::{is_missing_table, refuses_conversion, refuses_recovery};
 
 impl Doubts {
     /// Whether this table is quarantined, so that its rows are not applied.
-    pub fn is_set_aside(&self, database: &str, table: &str) -> bool {
-        lock(&self.0.list).is_set_aside(database, table)
+    pub fn is_quarantined(&self, database: &str, table: &str) -> bool {
+        lock(&self.0.list).is_quarantined(database, table)
     }
 
     /// Whether any table is quarantined.
-    pub fn has_tables_aside(&self) -> bool {
-        lock(&self.0.list).has_tables_aside()
+    pub fn has_quarantined_tables(&self) -> bool {
+        lock(&self.0.list).has_quarantined_tables()
     }
 
     /// Ends a table's quarantine, after a table copy has made it consistent with the upstream at
@@ -50,7 +50,7 @@ impl Doubts {
 
     /// Quarantines the table whose rows have caused `error`. Returns the error if that is not
     /// allowed. No transaction may be open.
-    pub(crate) async fn set_aside_for_rows(&self, error: Error) -> Result<(), Error> {
+    pub(crate) async fn quarantine_for_rows(&self, error: Error) -> Result<(), Error> {
         let policy = &self.0.policy;
         let Some(location) = error.refused_at() else { return Err(error) };
         let is_allowed = policy.is_on
@@ -64,14 +64,14 @@ impl Doubts {
         tracing::warn!(%error, "the destination refuses a change; the other tables go on");
         let name = (&*location.schema, location.table.as_str());
         let since = location.commit_ts;
-        let doubt = Doubt::new(name, since, DoubtCause::SetAside, set_aside_reason(&error));
+        let doubt = Doubt::new(name, since, DoubtCause::SetAside, quarantine_reason(&error));
         self.add_refusal(doubt, since.ts().prev().into());
         self.save().await
     }
 
     /// Quarantines the table of `doubt`, if that is allowed. Its later changes might not fit its
     /// rows.
-    pub(crate) async fn set_aside_for_missing_rows(&self, mut doubt: Doubt) -> Result<(), Error> {
+    pub(crate) async fn quarantine_for_missing_rows(&self, mut doubt: Doubt) -> Result<(), Error> {
         let policy = &self.0.policy;
         let is_allowed = policy.is_on
             && doubt.table != Doubt::ANY
@@ -107,7 +107,7 @@ impl Doubts {
 
     /// Quarantines all tables of a DDL, which may be half done. Returns the error if that is not
     /// allowed. No transaction may be open.
-    pub(crate) async fn set_aside_for_ddl(&self, ddl: &Ddl, error: Error) -> Result<(), Error> {
+    pub(crate) async fn quarantine_for_ddl(&self, ddl: &Ddl, error: Error) -> Result<(), Error> {
         let is_refusal = error.refused_at().is_some()
             || error.statement_error().is_some_and(|cause| refuses_recovery(ddl, cause));
         // Nothing but a copy helps then, so `-source` is enough.
@@ -144,7 +144,7 @@ fn doubts_after_refusal(ddl: &Ddl, error: &Error) -> Vec<Doubt> {
     };
     for table in names::remaining(ddl) {
         match table.table.kind {
-            TableKind::Table => add(table, DoubtCause::SetAside, set_aside_reason(error)),
+            TableKind::Table => add(table, DoubtCause::SetAside, quarantine_reason(error)),
             TableKind::View => add(table, DoubtCause::View, describe(error)),
             TableKind::Sequence => add(table, DoubtCause::Other, describe(error)),
         }
@@ -167,7 +167,7 @@ fn describe(error: &Error) -> String {
     }
 }
 
-fn set_aside_reason(error: &Error) -> String {
+fn quarantine_reason(error: &Error) -> String {
     format!("it is set aside until it is copied, because {}", describe(error))
 }
 

@@ -83,7 +83,7 @@ impl Place {
     }
 
     pub(super) async fn write(&self, list: &List) -> Result<(), Error> {
-        let version = if list.has_tables_aside() { VERSION } else { FIRST_VERSION };
+        let version = if list.has_quarantined_tables() { VERSION } else { FIRST_VERSION };
         let text = serde_json::to_string(&Saved { version, doubts: list });
         let text = text.map_err(|error| self.error(error.to_string()))?;
         match self {

@@ -237,7 +237,7 @@ async fn the_frozen_list_with_a_table_aside_is_written_and_read() {
     doubts.add(doubt("b", DoubtCause::LeftBehind));
     doubts.save().await.unwrap();
     assert_eq!(std::fs::read_to_string(&path).unwrap(), frozen);
-    assert!(store::parse(frozen).unwrap().is_set_aside("D", "A"));
+    assert!(store::parse(frozen).unwrap().is_quarantined("D", "A"));
 }
 
 #[test]
@@ -262,7 +262,7 @@ fn a_table_stays_aside_through_its_ddls_also_if_they_come_twice() {
         }
     }
     doubts.leave_behind("d", "p", CommitTs::new(23));
-    assert!(doubts.is_set_aside("d", "p"), "the caller has not seen the last DDL");
+    assert!(doubts.is_quarantined("d", "p"), "the caller has not seen the last DDL");
     doubts.leave_behind("d", "p", CommitTs::new(24));
     assert!(doubts.trust("d.p"));
 }

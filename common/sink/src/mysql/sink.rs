@@ -189,7 +189,7 @@ impl MySqlSink {
         });
         self.server.dialect.is_tidb()
             && !is_behind_an_earlier_run
-            && !self.main_connection.doubts.has_tables_aside()
+            && !self.main_connection.doubts.has_quarantined_tables()
     }
 
     /// Advances a sequence to the source's value. SETVAL never moves a sequence backwards.

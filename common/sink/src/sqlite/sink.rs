@@ -133,11 +133,11 @@ impl SqliteSink {
         let groups: Vec<&[Event]> = events.chunk_by(|a, b| has_rows(a) && has_rows(b)).collect();
         for group in groups {
             if let [event @ Event::Ddl(ddl)] = group {
-                self.commit_ddl_or_set_aside(event, ddl).await?;
+                self.commit_ddl_or_quarantine(event, ddl).await?;
                 continue;
             }
             while let Err(error) = self.commit_new_events(group).await {
-                self.doubts.set_aside_for_rows(error).await?;
+                self.doubts.quarantine_for_rows(error).await?;
             }
         }
         Ok(())
@@ -147,11 +147,11 @@ impl SqliteSink {
         self.dialect.expects_repairs || self.doubts.may_leave_out_rows()
     }
 
-    async fn commit_ddl_or_set_aside(&mut self, event: &Event, ddl: &Ddl) -> Result<(), Error> {
+    async fn commit_ddl_or_quarantine(&mut self, event: &Event, ddl: &Ddl) -> Result<(), Error> {
         self.look_for_earlier_rows(event, ddl).await?;
         self.doubts.save().await?;
         if let Err(error) = self.commit_new_events(std::slice::from_ref(event)).await {
-            self.doubts.set_aside_for_ddl(ddl, error).await?;
+            self.doubts.quarantine_for_ddl(ddl, error).await?;
             return self.commit(&[], RowProgress::after(event)).await;
         }
         // Do this also for a DDL of an earlier run, which may have been killed right here.
@@ -284,12 +284,12 @@ impl SqliteSink {
             self.recycle_bin.forget(id);
         }
         let planned = ddl::plan(&self.dialect, ddl, &self.recycle_bin, false, &mut self.warnings)?;
-        let has_table_aside = ddl
+        let has_quarantined_table = ddl
             .changes
             .iter()
             .flat_map(SchemaChange::tables)
-            .any(|table| self.doubts.is_set_aside(&table.schema, &table.table.name));
-        statements::run(&mut self.connection, planned, has_table_aside).await?;
+            .any(|table| self.doubts.is_quarantined(&table.schema, &table.table.name));
+        statements::run(&mut self.connection, planned, has_quarantined_table).await?;
         for change in &ddl.changes {
             if let SchemaChange::DropDatabase { database, .. } = change {
                 self.drop_remaining_tables(&database.name, ddl.commit_ts).await?;
@@ -336,12 +336,12 @@ impl SqliteSink {
         // into different chunks.
         let saved_state = self.saved_state.as_ref();
         let applied = saved_state.map(|state| state.applied_progress).unwrap_or_default();
-        let has_tables_aside = self.doubts.has_tables_aside();
+        let has_quarantined_tables = self.doubts.has_quarantined_tables();
         for transactions in split_at_table_changes(transactions) {
             let is_left_out = |table: &TableRef, record| {
                 saved_state.is_some_and(|state| state.is_applied(table, record))
-                    || (has_tables_aside
-                        && self.doubts.is_set_aside(&table.schema, &table.table.name))
+                    || (has_quarantined_tables
+                        && self.doubts.is_quarantined(&table.schema, &table.table.name))
             };
             if self.guards_own_rows {
                 let read = self.differences.read(&mut self.connection, &transactions).await;

@@ -18,14 +18,14 @@ use crate::warn_once::WarnOnce;
 
 /// Runs the statements in order. Must run in a transaction.
 ///
-/// `has_table_aside` means that the DDL affects a quarantined table, which receives no rows until
-/// it is copied again from the upstream. A RENAME recreates the indexes, which that table's stale
-/// rows may violate, but the table must still free its name. A rejected index is therefore skipped,
+/// `has_quarantined_table` means that the DDL affects a table that receives no rows until it is
+/// copied again from the upstream. A RENAME recreates the indexes, which that table's stale rows
+/// may violate, but the table must still free its name. A rejected index is therefore skipped,
 /// and the new copy will have it.
 pub(crate) async fn run(
     connection: &mut SqliteConnection,
     statements: Vec<DdlStatement>,
-    has_table_aside: bool,
+    has_quarantined_table: bool,
 ) -> Result<(), Error> {
     let mut rebuilt = Vec::new();
     for planned in statements {
@@ -51,7 +51,7 @@ pub(crate) async fn run(
         }
         let result =
             sqlx::raw_sql(AssertSqlSafe(planned.sql.clone())).execute(&mut *connection).await;
-        let is_optional = has_table_aside
+        let is_optional = has_quarantined_table
             && ["CREATE INDEX", "CREATE UNIQUE INDEX"]
                 .iter()
                 .any(|verb| planned.sql.starts_with(verb));

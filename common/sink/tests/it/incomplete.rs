@@ -13,7 +13,7 @@ fn keyless(id: i64, name: &str) -> TableRef {
 #[tokio::test]
 async fn a_table_with_undecodable_rows_is_set_aside() {
     let database = Database::file();
-    let options = SinkOptions { sets_tables_aside: true, expects_repairs: true, ..options() };
+    let options = SinkOptions { quarantines_tables: true, expects_repairs: true, ..options() };
     let mut sink = Sink::open(&database.destination(), options).await.unwrap();
     let [damaged, other] = [keyless(1, "damaged"), keyless(2, "other")];
     sink.apply(vec![created(10, &[&damaged, &other])]).await.unwrap();
@@ -23,7 +23,7 @@ async fn a_table_with_undecodable_rows_is_set_aside() {
     sink.apply(vec![txn(30, vec![insert(&damaged, vec![int(1)]), insert(&other, vec![int(1)])])])
         .await
         .unwrap();
-    assert!(sink.doubts().is_set_aside("d", "damaged"));
+    assert!(sink.doubts().is_quarantined("d", "damaged"));
     assert_eq!(database.rows("d", "other").await.len(), 1);
 }
 

@@ -113,5 +113,5 @@ async fn a_refused_conversion_waits_for_a_copy() {
     ])
     .await
     .unwrap();
-    assert!(sink.doubts().is_set_aside("d", "t"));
+    assert!(sink.doubts().is_quarantined("d", "t"));
 }

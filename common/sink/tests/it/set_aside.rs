@@ -37,7 +37,7 @@ fn rename(commit_ts: u64, before: &TableRef, after: &TableRef) -> Event {
 fn repairing(cluster: u64) -> SinkOptions {
     SinkOptions {
         cluster_id: ClusterId(cluster),
-        sets_tables_aside: true,
+        quarantines_tables: true,
         expects_repairs: true,
         skip_ddl_of_missing_objects: true,
         ..options()
@@ -101,7 +101,7 @@ async fn refused_rows(database: &Database, options: SinkOptions) {
     // After a crash without a checkpoint, and without the option.
     change(database, &narrow, "ALTER TABLE $ ADD COLUMN v INT").await;
     let mut sink =
-        open(database, &SinkOptions { sets_tables_aside: false, ..options.clone() }).await;
+        open(database, &SinkOptions { quarantines_tables: false, ..options.clone() }).await;
     let refused = ["gone", "narrow", "searched"].map(name);
     assert_eq!(doubts(&sink), refused.clone().map(|name| name + " SetAside"));
     let position = CommitTs::new(30);
@@ -184,7 +184,7 @@ async fn nothing_is_set_aside_if_no_copy_would_help() {
     let denial = "CREATE TRIGGER d.denies BEFORE INSERT ON $ FOR EACH ROW SIGNAL SQLSTATE '42000' \
                   SET MYSQL_ERRNO = 1142";
     for (options, damage) in [
-        (SinkOptions { sets_tables_aside: false, ..repairing(1) }, "DROP TABLE $"),
+        (SinkOptions { quarantines_tables: false, ..repairing(1) }, "DROP TABLE $"),
         (SinkOptions { keep_checkpoint: false, ..repairing(2) }, "DROP TABLE $"),
         (SinkOptions { change_filter: Some(Arc::new(Archive)), ..repairing(3) }, "DROP TABLE $"),
         (SinkOptions { loopback_marks: marks, ..repairing(4) }, "DROP DATABASE retl"),

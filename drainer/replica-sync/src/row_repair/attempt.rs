@@ -140,7 +140,7 @@ impl Attempt<'_> {
     fn expect_permission(&self) -> Result<(), BatchFailure> {
         self.access.check_may_change(self.name)?;
         let target = &self.table.target;
-        if self.access.doubts.is_set_aside(&target.schema, &target.table.name) {
+        if self.access.doubts.is_quarantined(&target.schema, &target.table.name) {
             return Err(BatchFailure::NeedsCopy("it is set aside".to_owned()));
         }
         Ok(())

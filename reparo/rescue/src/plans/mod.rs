@@ -16,7 +16,7 @@ use binlog_anomaly::incidents::{Incident, RESCUE_PREFIX, RescueState};
 use binlog_catalog::undo_marks::DDL_UNDO_PREFIX;
 use binlog_row_history::Plan;
 use binlog_sql_client::{Session, literal};
-use binlog_state_tables::own_tables::mark_statement;
+use binlog_state_tables::own_tables::marker_row_upsert;
 use binlog_types::{CommitTs, Range, RecordId, StartTs};
 
 use self::tables::{PLANS, TRANSACTIONS};
@@ -196,7 +196,7 @@ impl Plans {
             if let Some(state) = state(plan) {
                 let mark = format!("{RESCUE_PREFIX}{}", plan.incident);
                 session
-                    .execute(&mark_statement(session, &mark, state.text(), &mark, plan.first))
+                    .execute(&marker_row_upsert(session, &mark, state.text(), &mark, plan.first))
                     .await?;
             }
         }

@@ -7,7 +7,7 @@ use binlog_runner::producer::Producer;
 use binlog_sql_client::Session;
 use binlog_sql_client::error_class::{ErrorClass, classify};
 use binlog_sql_client::names::{backtick, mysql_table};
-use binlog_state_tables::own_tables::mark_statement;
+use binlog_state_tables::own_tables::marker_row_upsert;
 use binlog_types::CommitTs;
 
 use crate::plans::turn::Turn;
@@ -92,7 +92,7 @@ impl Corrections<'_> {
         let session = &mut *self.session;
         self.turn.begin(session).await?;
         session
-            .execute(&mark_statement(session, self.run, "counters", self.run, self.seen_through))
+            .execute(&marker_row_upsert(session, self.run, "counters", self.run, self.seen_through))
             .await?;
         let mut changed = 0;
         for update in updates {

@@ -162,8 +162,8 @@ impl Writer<'_> {
     }
 
     fn tally(&mut self, targets: &mut Targets, has_failed: bool) -> Result<Tally> {
-        let facts = targets.facts();
-        if let Some(id) = facts.lost_plan() {
+        let inputs = targets.inputs();
+        if let Some(id) = inputs.lost_plan() {
             if self.was_complete {
                 return Ok(Tally::default());
             }
@@ -174,7 +174,7 @@ impl Writer<'_> {
         let tally = Tally::of(targets, has_failed, &self.context.masks)?;
         self.own
             .iter()
-            .for_each(|at| self.plans.all[*at].shared.extend(facts.shared_ids(&tally.shared)));
+            .for_each(|at| self.plans.all[*at].shared.extend(inputs.shared_ids(&tally.shared)));
         Ok(tally)
     }
 
@@ -198,7 +198,7 @@ impl Writer<'_> {
     async fn add_run(&mut self, id: &str, targets: &Targets, tally: &Tally) -> Result<()> {
         let run = Run {
             id: id.to_owned(),
-            shared: targets.facts().shared_ids(&tally.shared),
+            shared: targets.inputs().shared_ids(&tally.shared),
             reverts: self.request.is_revert(),
             lacks_answers: false,
         };
@@ -224,13 +224,13 @@ impl Writer<'_> {
         skips_counters: bool,
     ) -> Result<UndoReport> {
         let Reading { targets, through, has_unseen_run, .. } = reading;
-        let facts = targets.facts();
+        let inputs = targets.inputs();
         let changes = GivenChanges {
             seen_through: *through,
             may_have_units: targets.may_have_units(),
-            compares_bytes: facts.compares_bytes,
+            compares_bytes: inputs.compares_bytes,
             options: self.cluster.settings.undo,
-            memory: &facts.memory,
+            memory: &inputs.memory,
         };
         let is_skipped = |target: &Target| {
             target.fate != Fate::Write

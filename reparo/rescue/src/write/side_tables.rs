@@ -40,7 +40,7 @@ pub(super) async fn settle(
     mut targets: Targets,
     has_failed: bool,
 ) -> Result<(Targets, bool)> {
-    let facts = targets.facts();
+    let inputs = targets.inputs();
     let mut batches = Producer::start(CommitTs::ZERO, move |send| {
         let mut open = BTreeMap::<_, Vec<u64>>::new();
         targets.for_each(|target| {
@@ -59,7 +59,7 @@ pub(super) async fn settle(
     let mut has_discarded = false;
     while let Some(((copy, treatment), mut numbers)) = batches.next().await {
         numbers.sort_unstable();
-        let copy = &facts.copies[copy];
+        let copy = &inputs.copies[copy];
         match treatment {
             Treatment::Discard => discard_side_rows(session, copy, &numbers).await?,
             _ => hold_side_rows(session, copy, &numbers, treatment == Treatment::Hold).await?,

@@ -12,7 +12,7 @@ use binlog_row_changes::unique_values::unique_values;
 use binlog_types::TableId;
 
 use crate::equality::{comparable_values, is_named};
-use crate::facts::Facts;
+use crate::inputs::Inputs;
 use crate::plan::Reference;
 use crate::target::{Deletion, Fate, Target};
 
@@ -22,7 +22,7 @@ pub(super) enum Tie {
     Halves,
     /// The ordinal of the index within its table.
     Unique(u32),
-    /// The index into [`Facts::foreign_keys`].
+    /// The index into [`Inputs::foreign_keys`].
     ForeignKey(u32),
     /// The value of an [`unenforced_id`].
     GeneratedId,
@@ -72,7 +72,7 @@ pub(super) struct Claim {
 }
 
 pub(super) struct Claims<'a> {
-    facts: &'a Facts,
+    inputs: &'a Inputs,
     references: Vec<Reference>,
     /// For each table, the references of which it is the parent, and the child.
     ends: HashMap<TableId, [Vec<usize>; 2]>,
@@ -80,9 +80,9 @@ pub(super) struct Claims<'a> {
 }
 
 impl<'a> Claims<'a> {
-    pub(super) fn new(facts: &'a Facts) -> Self {
-        let references = facts.foreign_keys.iter().map(|one| Reference::from(&one.key)).collect();
-        Claims { facts, references, ends: HashMap::new(), sorted: Sorter::new(&facts.memory) }
+    pub(super) fn new(inputs: &'a Inputs) -> Self {
+        let references = inputs.foreign_keys.iter().map(|one| Reference::from(&one.key)).collect();
+        Claims { inputs, references, ends: HashMap::new(), sorted: Sorter::new(&inputs.memory) }
     }
 
     pub(super) fn add(&mut self, row: u32, target: &Target) -> Result<(), Error> {
@@ -98,7 +98,7 @@ impl<'a> Claims<'a> {
             Vec::from_iter(target.links.iter().map(|link| (*link, claim(Tie::Halves, stance))));
 
         let [now, wanted, past] = [&target.now, &target.wanted, &target.damaged].map(|image| {
-            let values = |row| unique_values(&target.table.table, row, self.facts.compares_bytes);
+            let values = |row| unique_values(&target.table.table, row, self.inputs.compares_bytes);
             image.as_ref().map(values).unwrap_or_default()
         });
         for ((index, hash), stance) in stances(&now, &wanted, &past) {
@@ -165,7 +165,7 @@ impl<'a> Claims<'a> {
             let images =
                 [target.now.as_ref(), target.wanted.as_ref().or(displaced.map(|one| &one.0))];
             let [now, wanted] = images.map(|row| value(row, &references[at].child_columns));
-            let may_cascade = past.was_away && self.facts.foreign_keys[at].on_delete == "CASCADE";
+            let may_cascade = past.was_away && self.inputs.foreign_keys[at].on_delete == "CASCADE";
             for (hash, stance) in stances(now.as_slice(), wanted.as_slice(), &[]) {
                 let stance = match stance {
                     Stance::Keeps => Stance::Refers,

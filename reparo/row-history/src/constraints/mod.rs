@@ -21,8 +21,8 @@ use fixedbitset::FixedBitSet;
 use self::claims::{Claims, Tie, unenforced_id};
 use self::graph::{Blocker, Graph};
 use crate::equality::is_named;
-use crate::facts::Facts;
 use crate::history::lineage::Lineage;
+use crate::inputs::Inputs;
 use crate::labels::LabelledChanges;
 use crate::replay::{assign, for_each_target};
 use crate::target::{Fate, Obstacle, Removal, Target, is_as_wanted};
@@ -54,8 +54,8 @@ pub(crate) fn may_have_units(labelled: &LabelledChanges) -> bool {
 
 pub(crate) fn decide(labelled: &mut LabelledChanges, masks: &Masks) -> Result<Decisions, Error> {
     let has = |name| labelled.lineages.iter().any(|one| is_named(&one.present().table, name));
-    let mut keys = labelled.facts.foreign_keys.iter();
-    let may_reuse_ids = !labelled.facts.copies.is_empty()
+    let mut keys = labelled.inputs.foreign_keys.iter();
+    let may_reuse_ids = !labelled.inputs.copies.is_empty()
         && labelled.lineages.iter().any(|one| unenforced_id(&one.present().table.table).is_some());
     let has_references = keys.any(|one| has(&one.key.parent) && has(&one.key.child));
     if !has_references && !may_reuse_ids && !may_have_units(labelled) {
@@ -82,8 +82,8 @@ pub(crate) fn decide(labelled: &mut LabelledChanges, masks: &Masks) -> Result<De
 }
 
 fn graph_of(labelled: &mut LabelledChanges, cascaded: FixedBitSet) -> Result<Graph, Error> {
-    let facts = Arc::clone(&labelled.facts);
-    let mut claims = Claims::new(&facts);
+    let inputs = Arc::clone(&labelled.inputs);
+    let mut claims = Claims::new(&inputs);
     let mut graph = Graph::default();
     graph.cascaded = cascaded;
     let nulling = labelled.references.iter().filter(|one| one.sets_null_on_delete);
@@ -94,7 +94,7 @@ fn graph_of(labelled: &mut LabelledChanges, cascaded: FixedBitSet) -> Result<Gra
             remove_by_cascade(&mut target);
         }
         for (set, is_member) in [
-            (&mut graph.own, facts.has_own(&target.plans)),
+            (&mut graph.own, inputs.has_own(&target.plans)),
             (&mut graph.changing, target.fate != Fate::Stays),
             (&mut graph.left, matches!(target.fate, Fate::Left(_))),
             (&mut graph.needed, false),
@@ -134,7 +134,7 @@ fn set_null(target: &mut Target, offsets: &[usize]) {
 impl Decisions {
     /// Adjusts the target with sequence number `row`. Returns `None` if the row is not part of this
     /// rescue.
-    pub(crate) fn apply(&self, row: usize, mut target: Target, facts: &Facts) -> Option<Target> {
+    pub(crate) fn apply(&self, row: usize, mut target: Target, inputs: &Inputs) -> Option<Target> {
         if self.graph.cascaded.contains(row) {
             remove_by_cascade(&mut target);
         }
@@ -142,13 +142,13 @@ impl Decisions {
             set_null(&mut target, &self.child_offsets[&(*key as usize)]);
         }
         if let Some(blocker) = self.graph.blockers.get(&(row as u32)) {
-            target.fate = Fate::Left(self.obstacle(row, *blocker, &target, facts));
+            target.fate = Fate::Left(self.obstacle(row, *blocker, &target, inputs));
         }
         let has_waited = self.graph.own.contains(row) && target.fate == Fate::Write;
-        (has_waited || facts.has_own(&target.plans)).then_some(target)
+        (has_waited || inputs.has_own(&target.plans)).then_some(target)
     }
 
-    fn obstacle(&self, row: usize, blocker: Blocker, target: &Target, facts: &Facts) -> Obstacle {
+    fn obstacle(&self, row: usize, blocker: Blocker, target: &Target, inputs: &Inputs) -> Obstacle {
         let other = self.names.get(&blocker.row).map_or("another row", String::as_str).to_owned();
         match blocker.tie {
             Tie::Halves => Obstacle::OtherHalf,
@@ -158,7 +158,7 @@ impl Decisions {
                 Obstacle::ValueTaken { index, holder: other }
             }
             Tie::ForeignKey(at) => {
-                let key = facts.foreign_keys[at as usize].key.name.clone();
+                let key = inputs.foreign_keys[at as usize].key.name.clone();
                 match self.graph.needed.contains(row) {
                     true => Obstacle::HasChild { key, child: other },
                     false => Obstacle::NoParent { key, parent: other },

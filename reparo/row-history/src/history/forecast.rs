@@ -1,6 +1,6 @@
 //! Extends a history as if the undos of some DDLs had begun, so that planning, which writes
 //! nothing, can compute targets for the rows that they removed.
-//! [`Facts::copies`](crate::Facts::copies) has a *foreseen* (simulated) copy for each of their
+//! [`Inputs::copies`](crate::Inputs::copies) has a *foreseen* (simulated) copy for each of their
 //! tables.
 
 use std::sync::Arc;
@@ -28,7 +28,7 @@ impl History {
     /// # Errors
     /// If temporary files cannot be written.
     pub fn foresee_row(&mut self, job: JobId, table: &TableRef, row: &Row) -> Result<(), Error> {
-        let mut copies = self.facts.copies.iter();
+        let mut copies = self.inputs.copies.iter();
         match copies
             .position(|one| (one.job, one.table) == (job, table.table.id) && one.is_foreseen())
         {
@@ -42,7 +42,7 @@ impl History {
         for lineage in &mut self.lineages.all {
             for at in (1..lineage.versions.len()).rev() {
                 let copy = lineage.versions[at].step.copy;
-                if copy.is_some_and(|copy| self.facts.copies[copy].is_foreseen())
+                if copy.is_some_and(|copy| self.inputs.copies[copy].is_foreseen())
                     && let Some(table) = mended(lineage, at)
                 {
                     self.origin.position += 1;

@@ -11,7 +11,7 @@ use binlog_row_changes::partitions::LostPartitions;
 use binlog_row_changes::successors::successors;
 use binlog_types::{CommitTs, TableId, Zone};
 
-use crate::facts::{Facts, PlanSet};
+use crate::inputs::{Inputs, PlanSet};
 
 /// Identifies a column in all versions of its table.
 pub(crate) type ColumnNumber = usize;
@@ -55,7 +55,7 @@ pub(crate) struct Step {
     pub(crate) is_drop: bool,
     pub(crate) damage: Option<Damage>,
     pub(crate) plans: PlanSet,
-    /// The index into [`Facts::copies`].
+    /// The index into [`Inputs::copies`].
     pub(crate) copy: Option<usize>,
     /// The definition from before the DDL has been restored, and that has not been reverted.
     pub(crate) is_mistake: bool,
@@ -169,11 +169,11 @@ impl Lineage {
         self.first_own.is_some()
     }
 
-    pub(super) fn add_labels(&mut self, plans: &PlanSet, position: u64, facts: &Facts) {
+    pub(super) fn add_labels(&mut self, plans: &PlanSet, position: u64, inputs: &Inputs) {
         if !plans.is_empty() {
             self.last_label = Some(position);
         }
-        if facts.has_own(plans) {
+        if inputs.has_own(plans) {
             self.first_own.get_or_insert(self.versions.len() - 1);
         }
     }
@@ -251,19 +251,19 @@ struct PlacedDdl<'a> {
     ddl: &'a Ddl,
     position: u64,
     damages: HashMap<TableId, Damage>,
-    facts: &'a Facts,
+    inputs: &'a Inputs,
 }
 
 impl PlacedDdl<'_> {
     fn step(&self, before: &TableRef, effect: Effect) -> Step {
-        let PlacedDdl { ddl, facts, position, .. } = *self;
+        let PlacedDdl { ddl, inputs, position, .. } = *self;
         let id = before.table.id;
         let damage = self.damages.get(&id).cloned();
-        let plans = facts.plans_with_ddl(ddl.job_id, before);
-        let copy = facts.copies.iter().position(|copy| (copy.job, copy.table) == (ddl.job_id, id));
+        let plans = inputs.plans_with_ddl(ddl.job_id, before);
+        let copy = inputs.copies.iter().position(|copy| (copy.job, copy.table) == (ddl.job_id, id));
         let copy = copy.filter(|_| damage.is_some());
         // `undo -with-ddl` has no plan, but also declares its DDL a mistake.
-        let is_mistake = copy.is_some() && (plans.is_empty() || facts.any_counts(&plans));
+        let is_mistake = copy.is_some() && (plans.is_empty() || inputs.any_counts(&plans));
         let Ddl { commit_ts, ref zone, .. } = *ddl;
         let zone = zone.clone();
         Step { position, commit_ts, zone, effect, is_drop: false, damage, plans, copy, is_mistake }
@@ -272,17 +272,17 @@ impl PlacedDdl<'_> {
 
 impl Lineages {
     /// Finds the lineage of a table, starting a new one if the table has a label or is listed in
-    /// `facts.tables`.
+    /// `inputs.tables`.
     pub(super) fn find(
         &mut self,
         table: &TableRef,
         has_label: bool,
-        facts: &Facts,
+        inputs: &Inputs,
     ) -> Option<usize> {
         if let Some(known) = self.by_id.get(&table.table.id) {
             return *known;
         }
-        if !has_label && !facts.tables.contains(&QualifiedName::of(table).folded()) {
+        if !has_label && !inputs.tables.contains(&QualifiedName::of(table).folded()) {
             return None;
         }
         self.by_id.insert(table.table.id, Some(self.all.len()));
@@ -292,11 +292,11 @@ impl Lineages {
 
     /// The case-folded names of the tables that the history needs in addition to those with
     /// mistakes. Foreign keys refer only to current names.
-    pub(super) fn needed_tables(&self, facts: &Facts) -> BTreeSet<QualifiedName> {
+    pub(super) fn needed_tables(&self, inputs: &Inputs) -> BTreeSet<QualifiedName> {
         let labelled = self.all.iter().filter(|one| one.last_label.is_some());
         let present: BTreeSet<_> =
             labelled.map(|one| QualifiedName::of(&one.present().table).folded()).collect();
-        let mut needed = &facts.with_relatives(&present) - &present;
+        let mut needed = &inputs.with_relatives(&present) - &present;
         for [before, after] in self.renames.iter().rev() {
             if needed.contains(after) && !is_scratch(before) {
                 needed.insert(before.clone());
@@ -306,10 +306,10 @@ impl Lineages {
         needed
     }
 
-    pub(super) fn add_ddl(&mut self, ddl: &Ddl, position: u64, facts: &Facts) {
+    pub(super) fn add_ddl(&mut self, ddl: &Ddl, position: u64, inputs: &Inputs) {
         let damaged = damaged_tables(ddl, &TableFilter::default()).into_iter();
         let damages = damaged.map(|one| (one.before.table.id, one.damage)).collect();
-        let placed = &PlacedDdl { ddl, position, damages, facts };
+        let placed = &PlacedDdl { ddl, position, damages, inputs };
         for change in &ddl.changes {
             self.add_change(change, placed);
         }
@@ -361,13 +361,13 @@ impl Lineages {
         ddl: &PlacedDdl<'_>,
     ) -> Option<usize> {
         let mut step = ddl.step(before, effect);
-        let at = self.find(before, !step.plans.is_empty(), ddl.facts)?;
+        let at = self.find(before, !step.plans.is_empty(), ddl.inputs)?;
         let lineage = &mut self.all[at];
         // The incident list omits such a DDL, so the user cannot mark it as a mistake.
         if lineage.is_new_and_empty && step.plans.is_empty() {
             step.effect = Effect::KeepsRows;
         }
-        lineage.add_labels(&step.plans, ddl.position, ddl.facts);
+        lineage.add_labels(&step.plans, ddl.position, ddl.inputs);
         let kept = successors(&lineage.present().table.table, &after.table, Some(ddl.ddl));
         lineage.add_version(after, &kept, step);
         self.by_id.insert(after.table.id, Some(at));
@@ -398,7 +398,7 @@ impl Lineages {
         {
             self.continue_as(at, table, Effect::KeepsRows, ddl);
         }
-        if let Some(at) = self.find(table, false, ddl.facts) {
+        if let Some(at) = self.find(table, false, ddl.inputs) {
             self.all[at].is_new_and_empty = true;
         }
     }

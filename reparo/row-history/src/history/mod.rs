@@ -32,13 +32,13 @@ use self::old_rows::{OldRows, Writer};
 use self::relevance_filter::Sieve;
 use self::shifts::Shifts;
 use self::spool::{Author, Origin, Spool};
-use crate::facts::{Facts, PlanSet};
+use crate::inputs::{Inputs, PlanSet};
 use crate::plan::Run;
 
-/// Accumulates the events from before the first mistake of [`Facts::plans`] up to the present.
+/// Accumulates the events from before the first mistake of [`Inputs::plans`] up to the present.
 #[derive(Debug)]
 pub struct History {
-    pub(crate) facts: Arc<Facts>,
+    pub(crate) inputs: Arc<Inputs>,
     pub(crate) lineages: Lineages,
     pub(crate) layouts: Vec<Layout>,
     pub(crate) spool: Spool,
@@ -84,15 +84,15 @@ pub(crate) struct KnownRun {
 
 impl History {
     /// Creates an empty history.
-    pub fn new(facts: Facts) -> Self {
-        let facts = Arc::new(facts);
-        let own = facts.own.iter().map(|plan| &facts.plans[*plan]);
+    pub fn new(inputs: Inputs) -> Self {
+        let inputs = Arc::new(inputs);
+        let own = inputs.own.iter().map(|plan| &inputs.plans[*plan]);
         History {
             lineages: Lineages::default(),
             layouts: Vec::new(),
-            spool: Spool::new(&facts.memory),
-            old_rows: OldRows::new(&facts),
-            runs: known_runs(&facts),
+            spool: Spool::new(&inputs.memory),
+            old_rows: OldRows::new(&inputs),
+            runs: known_runs(&inputs),
             backfills: Backfills::default(),
             shifts: Shifts::default(),
             last_ddl_undo: 0,
@@ -105,7 +105,7 @@ impl History {
             origin: Origin::default(),
             plans: PlanSet::new(),
             side_writer: Writer::User,
-            facts,
+            inputs,
         }
     }
 
@@ -117,7 +117,7 @@ impl History {
         match event {
             Event::Ddl(ddl) => {
                 self.origin = Origin { position: self.origin.position + 1, ..Origin::default() };
-                self.lineages.add_ddl(ddl, self.origin.position, &self.facts);
+                self.lineages.add_ddl(ddl, self.origin.position, &self.inputs);
                 std::mem::take(&mut self.lineages.splits)
                     .into_iter()
                     .for_each(|one| self.split(one));
@@ -130,7 +130,7 @@ impl History {
                     txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id)
                 {
                     let is_alone = changes.len() == 1 && txn.chunk == Chunk::WHOLE;
-                    let may_shift = self.facts.is_captured && !is_alone;
+                    let may_shift = self.inputs.is_captured && !is_alone;
                     changes.iter().try_for_each(|change| self.add_change(change, may_shift))?;
                 }
                 Ok(())
@@ -140,7 +140,7 @@ impl History {
 
     /// Adds a suspect-table flag from the stream. Call this after adding the events of its batch.
     pub fn add_doubt(&mut self, doubt: &Doubt) {
-        let own = self.facts.own.iter().map(|plan| &self.facts.plans[*plan]);
+        let own = self.inputs.own.iter().map(|plan| &self.inputs.plans[*plan]);
         let mut mistakes = own.flat_map(|plan| &plan.transactions);
         let is_own = mistakes.any(|record| record.commit_ts == doubt.since);
         if self.own_writes.is_affected_by(doubt, is_own) {
@@ -153,22 +153,22 @@ impl History {
         self.missing.first().copied()
     }
 
-    /// Additional tables that are needed because of a RENAME. Add them to [`Facts::tables`], and
+    /// Additional tables that are needed because of a RENAME. Add them to [`Inputs::tables`], and
     /// read the history again.
     pub fn missing_tables(&self) -> BTreeSet<QualifiedName> {
-        &self.lineages.needed_tables(&self.facts) - &self.facts.tables
+        &self.lineages.needed_tables(&self.inputs) - &self.inputs.tables
     }
 
     /// The plans' runs for which the history contains no transaction.
     pub fn unseen_runs(&self) -> impl Iterator<Item = &Run> {
-        let runs = self.facts.plans.iter().flat_map(|plan| &plan.runs);
+        let runs = self.inputs.plans.iter().flat_map(|plan| &plan.runs);
         let is_seen = |run: &Run| self.runs.iter().any(|known| known.is_seen && known.id == run.id);
         runs.filter(move |run| !run.lacks_answers && !is_seen(run))
     }
 
     /// The position of the first write of a DDL undo.
     pub(crate) fn start_of_undo(&self, copy: usize) -> u64 {
-        let id = format!("{DDL_UNDO_PREFIX}{}", self.facts.copies[copy].commit_ts);
+        let id = format!("{DDL_UNDO_PREFIX}{}", self.inputs.copies[copy].commit_ts);
         self.ddl_undos.get(&id).copied().unwrap_or(u64::MAX)
     }
 
@@ -191,7 +191,7 @@ impl History {
         self.backfills.begin(position);
         self.shifts.begin(position);
         self.missing.remove(&record);
-        self.plans = self.facts.plans_with(record);
+        self.plans = self.inputs.plans_with(record);
         self.side_writer = Writer::User;
         let mut author = Author::Application;
         for mark in UndoMark::of(txn) {
@@ -218,13 +218,13 @@ impl History {
         if OldRows::is_side_table(table) {
             return self.old_rows.add(change, self.side_writer);
         }
-        if self.facts.has_own(&self.plans) {
+        if self.inputs.has_own(&self.plans) {
             self.own_writes.add_selected(table, self.origin.record.commit_ts);
         }
         let has_label = !self.plans.is_empty() && is_users(table);
-        let Some(at) = self.lineages.find(table, has_label, &self.facts) else { return Ok(()) };
+        let Some(at) = self.lineages.find(table, has_label, &self.inputs) else { return Ok(()) };
         let lineage = &mut self.lineages.all[at];
-        lineage.add_labels(&self.plans, self.origin.position, &self.facts);
+        lineage.add_labels(&self.plans, self.origin.position, &self.inputs);
         lineage.is_new_and_empty = false;
         let version = lineage.versions.len() - 1;
         let is_original = version == 0 && lineage.recovered.is_none();
@@ -257,7 +257,7 @@ impl History {
                 self.shifts.add(layout, change);
             }
         }
-        if is_first_layout && !self.sieve.passes(layout, change, has_label, may_shift, &self.facts)
+        if is_first_layout && !self.sieve.passes(layout, change, has_label, may_shift, &self.inputs)
         {
             return Ok(());
         }
@@ -271,12 +271,12 @@ fn is_users(table: &TableRef) -> bool {
         && !table.schema.starts_with(SCRATCH_PREFIX)
 }
 
-fn known_runs(facts: &Facts) -> Vec<KnownRun> {
+fn known_runs(inputs: &Inputs) -> Vec<KnownRun> {
     let mut runs = Vec::new();
-    for (at, plan) in facts.plans.iter().chain(&facts.settled).enumerate() {
+    for (at, plan) in inputs.plans.iter().chain(&inputs.settled).enumerate() {
         for run in &plan.runs {
-            let shared = facts.plans_where(|other| run.shared.contains(&other.id));
-            let has_plans = at < facts.plans.len() && shared.len() == run.shared.len();
+            let shared = inputs.plans_where(|other| run.shared.contains(&other.id));
+            let has_plans = at < inputs.plans.len() && shared.len() == run.shared.len();
             let is_explained = has_plans && (!run.lacks_answers || plan.is_reverted);
             runs.push(KnownRun { id: run.id.clone(), shared, is_explained, is_seen: false });
         }

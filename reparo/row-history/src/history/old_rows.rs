@@ -15,7 +15,7 @@ use binlog_types::TableId;
 use bytes::Bytes;
 
 use super::spool::images;
-use crate::facts::Facts;
+use crate::inputs::Inputs;
 use crate::target::OldRow;
 
 /// The writer of a change to a side table.
@@ -54,13 +54,13 @@ pub(crate) struct Filling {
 
 #[derive(Debug)]
 pub(crate) struct OldRows {
-    /// Keyed by the index into [`Facts::copies`].
+    /// Keyed by the index into [`Inputs::copies`].
     pub(crate) fillings: HashMap<usize, Filling>,
     copies: HashMap<TableId, Option<usize>>,
     /// Keyed by side table ID and row number.
     events: Sorter,
     foreseen_rows: u64,
-    facts: Arc<Facts>,
+    inputs: Arc<Inputs>,
 }
 
 /// A row as it was just before a DDL.
@@ -71,13 +71,13 @@ pub(crate) struct CopiedRow {
 }
 
 impl OldRows {
-    pub(super) fn new(facts: &Arc<Facts>) -> Self {
+    pub(super) fn new(inputs: &Arc<Inputs>) -> Self {
         OldRows {
             fillings: HashMap::new(),
             copies: HashMap::new(),
-            events: Sorter::new(&facts.memory),
+            events: Sorter::new(&inputs.memory),
             foreseen_rows: 0,
-            facts: Arc::clone(facts),
+            inputs: Arc::clone(inputs),
         }
     }
 
@@ -87,7 +87,7 @@ impl OldRows {
 
     /// False if no pump captures the side table, or if release 0.3.0 filled it.
     pub(crate) fn has_all_of(&self, copy: usize) -> bool {
-        self.fillings.get(&copy).map_or(0, |filling| filling.rows) == self.facts.copies[copy].rows
+        self.fillings.get(&copy).map_or(0, |filling| filling.rows) == self.inputs.copies[copy].rows
     }
 
     pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
@@ -106,7 +106,8 @@ impl OldRows {
     pub(super) fn add(&mut self, change: &RowChange, writer: Writer) -> Result<(), Error> {
         let table = &change.table;
         let id = table.table.id;
-        let find = || self.facts.copies.iter().position(|one| one.side == QualifiedName::of(table));
+        let find =
+            || self.inputs.copies.iter().position(|one| one.side == QualifiedName::of(table));
         let Some(copy) = *self.copies.entry(id).or_insert_with(find) else { return Ok(()) };
         let [before, after] = images(&change.kind);
         let Some(side) = after.or(before).and_then(|row| SideRow::of(&table.table, row)) else {

@@ -12,7 +12,7 @@ use fixedbitset::FixedBitSet;
 
 use super::spool::images;
 use crate::equality::is_named;
-use crate::facts::Facts;
+use crate::inputs::Inputs;
 use crate::plan::Reference;
 
 /// With a million tracked rows, the false positive rate is 1 in 64.
@@ -45,13 +45,13 @@ impl Sieve {
         change: &RowChange,
         has_label: bool,
         may_shift: bool,
-        facts: &Facts,
+        inputs: &Inputs,
     ) -> bool {
-        self.followed.grow(FILTER_BITS.min(facts.memory.max_bytes).max(1));
+        self.followed.grow(FILTER_BITS.min(inputs.memory.max_bytes).max(1));
         let table = self.tables.entry(layout).or_insert_with(|| SievedTable {
-            identity: Identity::new(&change.table.table, facts.compares_bytes),
-            constrained: constrained_columns(&change.table, facts),
-            is_parent: facts
+            identity: Identity::new(&change.table.table, inputs.compares_bytes),
+            constrained: constrained_columns(&change.table, inputs),
+            is_parent: inputs
                 .foreign_keys
                 .iter()
                 .any(|one| is_named(&change.table, &one.key.parent)),
@@ -73,12 +73,12 @@ impl Sieve {
     }
 }
 
-fn constrained_columns(named: &TableRef, facts: &Facts) -> Vec<usize> {
+fn constrained_columns(named: &TableRef, inputs: &Inputs) -> Vec<usize> {
     let table = &*named.table;
     let unique = table.indexes.iter().filter(|one| one.unique && Some(*one) != key_index(table));
     let mut offsets = Vec::from_iter(unique.flat_map(|one| &one.columns).map(|part| part.offset));
     let name = QualifiedName::of(named).folded();
-    for key in facts.foreign_keys.iter().map(|one| Reference::from(&one.key)) {
+    for key in inputs.foreign_keys.iter().map(|one| Reference::from(&one.key)) {
         for (end, columns) in [(key.child, key.child_columns), (key.parent, key.parent_columns)] {
             let own = columns.iter().filter(|_| end.folded() == name);
             offsets.extend(own.filter_map(|one| table.column(one)).map(|column| column.offset));

@@ -10,7 +10,7 @@ use binlog_row_changes::split_updates::Link;
 use binlog_types::{CommitTs, RecordId, StartTs};
 use bytes::Bytes;
 
-use crate::facts::PlanSet;
+use crate::inputs::PlanSet;
 use crate::target::OldRow;
 
 /// What a change means for the target.

@@ -14,8 +14,8 @@ use binlog_types::RecordId;
 
 use super::change::{Change, Role};
 use crate::equality::{comparable_values, is_named, other_values};
-use crate::facts::{Facts, PlanSet};
 use crate::history::lineage::Lineage;
+use crate::inputs::{Inputs, PlanSet};
 use crate::plan::Reference;
 
 /// Bounds the memory per foreign key. The children of any further parents are left unchanged and
@@ -65,7 +65,7 @@ struct OpenTransaction {
 /// A foreign key with an action that changes the child.
 #[derive(Debug)]
 pub(crate) struct ActiveReference {
-    /// The index into [`Facts::foreign_keys`].
+    /// The index into [`Inputs::foreign_keys`].
     pub(crate) key: usize,
     /// Indexes into the lineages.
     parent: usize,
@@ -82,9 +82,9 @@ pub(crate) struct ActiveReference {
 impl ActiveReference {
     /// Excludes a child table that is keyless or whose own key contains a referencing column,
     /// because there an action changes the row's identity.
-    pub(super) fn all(facts: &Facts, lineages: &[Lineage]) -> Vec<Self> {
+    pub(super) fn all(inputs: &Inputs, lineages: &[Lineage]) -> Vec<Self> {
         let find = |name| lineages.iter().rposition(|one| is_named(&one.present().table, name));
-        let references = facts.foreign_keys.iter().enumerate().filter_map(|(key, actions)| {
+        let references = inputs.foreign_keys.iter().enumerate().filter_map(|(key, actions)| {
             let columns = Reference::from(&actions.key);
             let (parent, child) = (find(&actions.key.parent)?, find(&actions.key.child)?);
             let table = &lineages[child].present().table.table;
@@ -142,13 +142,13 @@ impl ActiveReference {
         change: &Change,
         is_shift: bool,
         lineages: &[Lineage],
-        facts: &Facts,
+        inputs: &Inputs,
     ) {
         if change.lineage != self.parent {
             return;
         }
         if (self.open.change.position, self.open.change.role) != (change.position, change.role) {
-            self.end_transaction(facts);
+            self.end_transaction(inputs);
             let Change { position, record, role, ref plans, .. } = *change;
             self.open.change =
                 Change { position, record, role, plans: plans.clone(), ..Change::default() };
@@ -165,7 +165,7 @@ impl ActiveReference {
         let can_act = change.role == Role::Kept
             || change.role == Role::Mistake && self.on_update == "CASCADE";
         match (key(&change.before), key(&change.after)) {
-            (Some(old), Some(new)) if is_update => self.add_update(old, new, facts),
+            (Some(old), Some(new)) if is_update => self.add_update(old, new, inputs),
             (Some(old), _) if is_update || !can_act => self.release(&old),
             (old, new) if can_act && !is_update => {
                 for (side, half) in
@@ -190,32 +190,32 @@ impl ActiveReference {
     /// Pairs a delete and an insert as an update if their other values are not empty and are shared
     /// by no other row. The remaining deletes trigger an action only if the transaction has no
     /// unpaired inserts, because otherwise they may be updates too.
-    pub(super) fn end_transaction(&mut self, facts: &Facts) {
+    pub(super) fn end_transaction(&mut self, inputs: &Inputs) {
         let is_whole = std::mem::take(&mut self.open.counts).iter().all(|count| *count <= MAX_KEYS);
         let mut deletes = Vec::new();
         let mut are_deletes = is_whole;
         for (values, [mut deleted, mut inserted]) in std::mem::take(&mut self.open.halves) {
             if is_whole && !values.is_empty() && deleted.len() == 1 && inserted.len() == 1 {
-                self.add_update(deleted.remove(0), inserted.remove(0), facts);
+                self.add_update(deleted.remove(0), inserted.remove(0), inputs);
             }
             are_deletes &= inserted.is_empty();
             deletes.append(&mut deleted);
         }
         for old in deletes {
             match are_deletes && self.sets_null_on_delete && self.open.change.role == Role::Kept {
-                true => self.replace(&old, nulls(&old), facts),
+                true => self.replace(&old, nulls(&old), inputs),
                 false => self.release(&old),
             }
         }
     }
 
-    fn add_update(&mut self, old: Key, new: Key, facts: &Facts) {
+    fn add_update(&mut self, old: Key, new: Key, inputs: &Inputs) {
         if old.values == new.values {
             return;
         }
         match (self.open.change.role, &*self.on_update) {
-            (Role::Kept, "CASCADE") => self.replace(&old, new.values, facts),
-            (Role::Kept, "SET NULL") => self.replace(&old, nulls(&old), facts),
+            (Role::Kept, "CASCADE") => self.replace(&old, new.values, inputs),
+            (Role::Kept, "SET NULL") => self.replace(&old, nulls(&old), inputs),
             _ => self.release(&old),
         }
         // After a revert the change is kept, but still labels the children.
@@ -229,10 +229,10 @@ impl ActiveReference {
 
     /// The action also applies to the children whose targets still have an earlier key of this
     /// parent.
-    fn replace(&mut self, old: &Key, values: KeyValues, facts: &Facts) {
+    fn replace(&mut self, old: &Key, values: KeyValues, inputs: &Inputs) {
         let events = self.events_at(Some(&old.comparable));
         let earlier = self.misnamings(events, self.open.change.position);
-        let earlier = earlier.take_while(|(.., plans)| facts.any_counts(plans));
+        let earlier = earlier.take_while(|(.., plans)| inputs.any_counts(plans));
         let mut keys = Vec::from_iter(earlier.map(|(_, key, _)| key.to_vec()));
         keys.push(old.comparable.clone());
         for key in keys {

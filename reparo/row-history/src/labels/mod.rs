@@ -31,11 +31,11 @@ use self::halves::Halves;
 use self::key_changes::ActiveReference;
 use self::parts::Choice;
 use self::sorting::{Place, Sorting, why_untraceable};
-use crate::facts::{Facts, PlanSet};
 use crate::history::lineage::{Effect, Lineage};
 use crate::history::old_rows::CopiedRow;
 use crate::history::spool::{Author, SpooledChange, images};
 use crate::history::{History, KnownRun, Layout};
+use crate::inputs::{Inputs, PlanSet};
 use crate::target::OldRow;
 
 /// Table-level findings to report to the user.
@@ -59,7 +59,7 @@ pub struct Remarks {
 /// The result of this step.
 #[derive(Debug)]
 pub(crate) struct LabelledChanges {
-    pub(crate) facts: Arc<Facts>,
+    pub(crate) inputs: Arc<Inputs>,
     pub(crate) lineages: Vec<Lineage>,
     /// For each lineage, the columns in which an old value may not fit.
     pub(crate) altered: Vec<BTreeSet<usize>>,
@@ -106,7 +106,7 @@ struct Labeller<'a> {
 }
 
 pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), Error> {
-    let facts = Arc::clone(&history.facts);
+    let inputs = Arc::clone(&history.inputs);
     let mut remarks = Remarks::default();
     remarks.doubts.extend(history.uncertain_writes.values().map(|doubt| {
         format!(
@@ -127,14 +127,14 @@ pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), 
         lineages, layouts, runs, mut spool, mut old_rows, last_ddl_undo, backfills, ..
     } = history;
     let lineages = lineages.all;
-    let identity = |one: &Lineage| Identity::new(&one.present().table.table, facts.compares_bytes);
+    let identity = |one: &Lineage| Identity::new(&one.present().table.table, inputs.compares_bytes);
     let mut labeller = Labeller {
         sorting: Sorting {
-            facts: &facts,
+            inputs: &inputs,
             lineages: &lineages,
             identities: lineages.iter().map(identity).collect(),
-            changes: SortedChanges::new(&facts.memory),
-            halves: Halves::new(facts.is_captured),
+            changes: SortedChanges::new(&inputs.memory),
+            halves: Halves::new(inputs.is_captured),
             reasons: Vec::new(),
         },
         layouts: &layouts,
@@ -144,7 +144,7 @@ pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), 
         members: Default::default(),
         own_layouts: BTreeMap::new(),
         harmed_replacements: BTreeSet::new(),
-        references: ActiveReference::all(&facts, &lineages),
+        references: ActiveReference::all(&inputs, &lineages),
         shifts,
         refilled: BTreeSet::new(),
     };
@@ -174,12 +174,12 @@ pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), 
         labeller;
     let Sorting { changes, mut halves, reasons, .. } = sorting;
     halves.finish();
-    references.iter_mut().for_each(|reference| reference.end_transaction(&facts));
+    references.iter_mut().for_each(|reference| reference.end_transaction(&inputs));
     let own_layouts = own_layouts.into_keys().collect();
     let derived =
         derived::find(&lineages, &layouts, &own_layouts, &backfills, &harmed_replacements);
     let labelled = LabelledChanges {
-        facts,
+        inputs,
         lineages,
         altered,
         changes,
@@ -196,14 +196,14 @@ fn choose_parts(
     history: &mut History,
     remarks: &mut Remarks,
 ) -> Result<BTreeMap<usize, Choice>, Error> {
-    let facts = Arc::clone(&history.facts);
+    let inputs = Arc::clone(&history.inputs);
     let mut choices = BTreeMap::new();
-    for (at, plan) in facts.plans.iter().enumerate() {
+    for (at, plan) in inputs.plans.iter().enumerate() {
         let Some(part) = plan.part.as_ref().filter(|_| !plan.transactions.is_empty()) else {
             continue;
         };
         let mut choice = parts::choose(history, plan, part)?;
-        if facts.own.contains(&at) {
+        if inputs.own.contains(&at) {
             remarks.has_empty_part |= choice.changes.is_clear();
             remarks.notes.extend(choice.notes.drain(..));
         }
@@ -283,7 +283,7 @@ impl LossReader {
         let may_be_copied = |layout: &Layout| {
             matches!(lineage.versions[self.version].step.effect, Effect::RemovesPartitions(_))
                 && (layout.lineage, layout.version) == (self.lineage, self.version)
-                && layout.first_commit_ts <= history.facts.copies[copy].moment
+                && layout.first_commit_ts <= history.inputs.copies[copy].moment
         };
         !self.before.lacks_room
             && self.after.as_ref().is_none_or(|after| !after.has_other_key)
@@ -316,15 +316,15 @@ impl Labeller<'_> {
 
     fn add(&mut self, spooled: &SpooledChange) -> Result<(), Error> {
         let SpooledChange { origin, kind, .. } = spooled;
-        let facts = self.sorting.facts;
+        let inputs = self.sorting.inputs;
         if self.members.0 != origin.record {
-            self.members = (origin.record, facts.plans_with(origin.record));
+            self.members = (origin.record, inputs.plans_with(origin.record));
         }
         let layout = &self.layouts[spooled.layout];
         let (role, plans) = self.role_of(spooled, layout);
         let conversion = &self.conversions[spooled.layout];
         let [before, after] = images(kind);
-        if role == Role::Mistake && facts.has_own(&plans) {
+        if role == Role::Mistake && inputs.has_own(&plans) {
             let first_delete = self.own_layouts.entry(spooled.layout).or_default();
             if matches!(kind, ChangeKind::Delete(_)) {
                 first_delete.get_or_insert(origin.position);
@@ -336,7 +336,7 @@ impl Labeller<'_> {
             let harmed = conversion.replacements.iter().filter(is_harmed);
             self.harmed_replacements.extend(harmed.map(|one| (layout.lineage, one.clone())));
         }
-        let is_left_out = role == Role::Kept && facts.any_counts(&self.members.1);
+        let is_left_out = role == Role::Kept && inputs.any_counts(&self.members.1);
         let change = Change {
             lineage: layout.lineage,
             position: origin.position,
@@ -352,7 +352,7 @@ impl Labeller<'_> {
         };
         let lineages = self.sorting.lineages;
         let is_shift = self.shifts.contains(&(layout.lineage, origin.position));
-        self.references.iter_mut().for_each(|one| one.add(&change, is_shift, lineages, facts));
+        self.references.iter_mut().for_each(|one| one.add(&change, is_shift, lineages, inputs));
         let recovered = lineages[layout.lineage].recovered;
         if before.is_none() && recovered.is_some_and(|(_, position)| position < origin.position) {
             self.refilled.insert(layout.lineage);
@@ -361,7 +361,7 @@ impl Labeller<'_> {
     }
 
     fn role_of(&self, change: &SpooledChange, layout: &Layout) -> (Role, PlanSet) {
-        let facts = self.sorting.facts;
+        let inputs = self.sorting.inputs;
         let mut plans = self.members.1.clone();
         plans.retain(|plan| {
             self.choices.get(plan).is_none_or(|one| one.changes.contains(change.number))
@@ -376,8 +376,8 @@ impl Labeller<'_> {
         // Loaded rows are better than none, so they are kept until the old rows can be restored.
         plans.retain(|plan| drop_before_load(plan).is_none_or(|drop| drop.step.copy.is_some()));
         let role = match change.origin.author {
-            _ if facts.any_counts(&plans) && plans.iter().all(is_load) => Role::Load,
-            _ if facts.any_counts(&plans) => Role::Mistake,
+            _ if inputs.any_counts(&plans) && plans.iter().all(is_load) => Role::Load,
+            _ if inputs.any_counts(&plans) => Role::Mistake,
             Author::Application => Role::Kept,
             Author::Undo => Role::Repair,
             Author::DdlUndo => Role::Return,

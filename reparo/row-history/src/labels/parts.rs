@@ -53,7 +53,7 @@ pub(super) fn choose(history: &mut History, plan: &Plan, part: &Part) -> Result<
     let mut chooser = Chooser {
         part,
         references: [part.references.clone(), guessed].concat(),
-        ends: Sorter::new(&history.facts.memory),
+        ends: Sorter::new(&history.inputs.memory),
         left_out: BTreeMap::new(),
         choice: Choice::default(),
     };

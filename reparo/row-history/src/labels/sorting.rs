@@ -13,11 +13,11 @@ use binlog_types::{RecordId, local_time};
 use super::change::{Change, Role, SortedChanges};
 use super::conversion::Conversion;
 use super::halves::Halves;
-use crate::facts::Facts;
 use crate::history::lineage::{Effect, Lineage, Step};
+use crate::inputs::Inputs;
 
 pub(super) struct Sorting<'a> {
-    pub(super) facts: &'a Facts,
+    pub(super) inputs: &'a Inputs,
     pub(super) lineages: &'a [Lineage],
     /// One entry per lineage.
     pub(super) identities: Vec<Identity>,
@@ -81,7 +81,7 @@ impl Sorting<'_> {
         images: [Option<&Row>; 2],
         reason: String,
     ) -> Result<(), Error> {
-        if !self.facts.has_own(&change.plans) || change.role == Role::SettledRescue {
+        if !self.inputs.has_own(&change.plans) || change.role == Role::SettledRescue {
             return Ok(());
         }
         if self.reasons.last() != Some(&reason) {
@@ -135,7 +135,7 @@ impl Sorting<'_> {
         // AUTO_RANDOM fills the first column of the primary key.
         let offset = counted.or_else(|| Some(table.primary_key()?.columns.first()?.offset));
         let Some(id) = offset.and_then(|at| row[at].as_mut()) else { return };
-        match (integer_of(id).and_then(|old| self.facts.copies[copy].new_ids.get(&old)), id) {
+        match (integer_of(id).and_then(|old| self.inputs.copies[copy].new_ids.get(&old)), id) {
             (Some(new), Value::Int(id)) => *id = *new as i64,
             (Some(new), Value::UInt(id)) => *id = *new as u64,
             _ => {}

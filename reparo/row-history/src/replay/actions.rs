@@ -2,8 +2,8 @@
 
 use binlog_catalog::{Row, Table};
 
-use super::life::{Life, Scope};
-use crate::facts::PlanSet;
+use super::row_state::{RowState, Scope};
+use crate::inputs::PlanSet;
 use crate::labels::key_changes::{ActiveReference, KeyEventKind, KeyValues};
 
 /// Tracks how far the referential actions have been replayed for a row.
@@ -21,12 +21,14 @@ impl Actions {
     pub(super) fn catch_up(
         &mut self,
         scope: Scope<'_>,
-        life: &mut Life,
+        row_state: &mut RowState,
         now: Option<&Row>,
         end: u64,
     ) {
         let start = std::mem::replace(&mut self.next, end);
-        let (Some(target), Some(wrong)) = (&mut life.target, &life.past.wrong) else { return };
+        let (Some(target), Some(wrong)) = (&mut row_state.target, &row_state.past.wrong) else {
+            return;
+        };
         for reference in scope.references() {
             let mut next = start;
             loop {
@@ -44,7 +46,7 @@ impl Actions {
                 let Some((event, values)) = actions.next() else { break };
                 assign(scope.table(), &reference.child_offsets, target, values);
                 self.has_acted = true;
-                life.past.written_at = event.record.commit_ts.raw();
+                row_state.past.written_at = event.record.commit_ts.raw();
                 next = event.position + 1;
             }
         }
@@ -77,7 +79,7 @@ impl Actions {
     pub(super) fn follow_misnamed(
         &mut self,
         scope: Scope<'_>,
-        life: &mut Life,
+        row_state: &mut RowState,
         [before, after]: [Option<&Row>; 2],
         position: u64,
     ) -> PlanSet {
@@ -91,9 +93,9 @@ impl Actions {
             let mut counts = true;
             for (old, _, plans) in reference.misnamings(events, position) {
                 all.extend(plans);
-                life.add_labels(plans, Some(&reference.child_offsets));
-                counts &= scope.facts.any_counts(plans);
-                if let Some(target) = life.target.as_mut().filter(|_| counts) {
+                row_state.add_labels(plans, Some(&reference.child_offsets));
+                counts &= scope.inputs.any_counts(plans);
+                if let Some(target) = row_state.target.as_mut().filter(|_| counts) {
                     assign(scope.table(), &reference.child_offsets, target, old);
                     self.has_acted = true;
                 }

@@ -4,8 +4,8 @@ use binlog_catalog::Row;
 use binlog_row_changes::split_updates::Link;
 
 use super::actions::Actions;
-use super::life::{Life, Scope};
-use crate::facts::PlanSet;
+use super::row_state::{RowState, Scope};
+use crate::inputs::PlanSet;
 use crate::labels::change::{Change, Role};
 use crate::target::{Conflict, Deletion, Fate, Past, Removal, Target, differences, is_as_wanted};
 
@@ -13,11 +13,11 @@ pub(super) struct KeyedRow<'a> {
     scope: Scope<'a>,
     /// The row that the table currently holds under the key.
     now: Option<Row>,
-    life: Life,
+    row_state: RowState,
     /// Earlier rows with this key that cannot be restored because of a conflict.
-    aside: Vec<Life>,
+    aside: Vec<RowState>,
     /// The damaged row that a kept DDL removed, remembered in case it is reloaded.
-    removed: Option<(Row, Box<Life>)>,
+    removed: Option<(Row, Box<RowState>)>,
     plans: PlanSet,
     links: Vec<Link>,
     is_torn: bool,
@@ -29,12 +29,12 @@ pub(super) struct KeyedRow<'a> {
 
 impl<'a> KeyedRow<'a> {
     pub(super) fn new(scope: Scope<'a>, first: &Change) -> Self {
-        let mut life = Life::default();
-        life.target.clone_from(&first.before);
+        let mut row_state = RowState::default();
+        row_state.target.clone_from(&first.before);
         KeyedRow {
             scope,
             now: first.before.clone(),
-            life,
+            row_state,
             aside: Vec::new(),
             removed: None,
             plans: PlanSet::new(),
@@ -57,7 +57,7 @@ impl<'a> KeyedRow<'a> {
         shifts_keys: bool,
     ) {
         self.changes += 1;
-        self.actions.catch_up(self.scope, &mut self.life, self.now.as_ref(), change.position);
+        self.actions.catch_up(self.scope, &mut self.row_state, self.now.as_ref(), change.position);
         match change.role {
             Role::Removal => return self.remove(&change),
             Role::Harm => return self.add_harm(&change),
@@ -70,7 +70,7 @@ impl<'a> KeyedRow<'a> {
         // One row has vacated the key and another has taken it, which capture mode reports as a
         // plain update.
         let is_shift = links.len() > 1 || shifts_keys;
-        let may_be_shift = is_shift || may_move && self.scope.facts.is_captured;
+        let may_be_shift = is_shift || may_move && self.scope.inputs.is_captured;
         self.may_have_other_row |= may_be_shift && change.role == Role::Mistake;
         if change.role != Role::SettledRescue && (change.is_copied || !change.plans.is_empty()) {
             self.add_labels(&change, after.as_ref());
@@ -94,17 +94,17 @@ impl<'a> KeyedRow<'a> {
 
     /// Applies a kept change to a row whose foreign keys have referential actions.
     fn keep_child(&mut self, change: &Change, after: Option<Row>, may_move: bool) {
-        let KeyedRow { scope, life, now, .. } = self;
-        if let (Some(target), Some(now), Some(after)) = (&life.target, now, &after) {
+        let KeyedRow { scope, row_state, now, .. } = self;
+        if let (Some(target), Some(now), Some(after)) = (&row_state.target, now, &after) {
             Actions::skip_misdirected(*scope, target, now, after, change.position);
         }
         let before = self.now.clone();
         self.keep(change, after, may_move);
         let images = [before.as_ref(), self.now.as_ref()];
         let plans =
-            self.actions.follow_misnamed(self.scope, &mut self.life, images, change.position);
+            self.actions.follow_misnamed(self.scope, &mut self.row_state, images, change.position);
         if !plans.is_empty() {
-            self.life.past.wrong.get_or_insert(change.time()..=u64::MAX);
+            self.row_state.past.wrong.get_or_insert(change.time()..=u64::MAX);
             self.plans.extend(plans);
         }
     }
@@ -125,7 +125,7 @@ impl<'a> KeyedRow<'a> {
     /// change that is missing from the binlogs.
     fn observe(&mut self, seen: Option<&Row>, change: &Change) {
         if let Some((seen, now)) = seen.zip(self.now.as_mut()) {
-            for row in [Some(now), self.life.target.as_mut(), self.life.original.as_mut()]
+            for row in [Some(now), self.row_state.target.as_mut(), self.row_state.original.as_mut()]
                 .into_iter()
                 .flatten()
             {
@@ -150,25 +150,25 @@ impl<'a> KeyedRow<'a> {
 
     fn add_labels(&mut self, change: &Change, after: Option<&Row>) {
         let columns = self.changed_columns(after);
-        let life = &mut self.life;
-        let facts = self.scope.facts;
+        let row_state = &mut self.row_state;
+        let inputs = self.scope.inputs;
         // Other plans may already have repaired the row.
-        let starts_anew = facts.has_own(&change.plans)
-            && !facts.has_own(&self.plans)
+        let starts_anew = inputs.has_own(&change.plans)
+            && !inputs.has_own(&self.plans)
             && self.now.is_some()
-            && self.now == life.target;
+            && self.now == row_state.target;
         self.plans.extend(&change.plans);
-        life.add_labels(&change.plans, columns.as_deref());
-        if starts_anew || life.original.is_none() && life.damaged.is_none() {
-            life.original.clone_from(&self.now);
+        row_state.add_labels(&change.plans, columns.as_deref());
+        if starts_anew || row_state.original.is_none() && row_state.damaged.is_none() {
+            row_state.original.clone_from(&self.now);
         }
-        if after.is_some() || life.original.is_some() {
-            life.damaged = after.cloned();
+        if after.is_some() || row_state.original.is_some() {
+            row_state.damaged = after.cloned();
         }
         if change.is_copied {
-            life.is_copied |= columns.is_none();
-            life.copied_columns.extend(columns.into_iter().flatten());
-            life.old_rows.extend(change.waiting);
+            row_state.is_copied |= columns.is_none();
+            row_state.copied_columns.extend(columns.into_iter().flatten());
+            row_state.old_rows.extend(change.waiting);
         }
     }
 
@@ -176,21 +176,21 @@ impl<'a> KeyedRow<'a> {
         let marked = |row: &Row| Vec::from_iter((0..row.len()).filter(|at| row[*at].is_some()));
         let columns = harm.before.as_ref().map(marked);
         self.plans.extend(&harm.plans);
-        self.life.add_labels(&harm.plans, columns.as_deref());
+        self.row_state.add_labels(&harm.plans, columns.as_deref());
         if harm.is_copied {
-            self.life.copied_columns.extend(columns.into_iter().flatten());
+            self.row_state.copied_columns.extend(columns.into_iter().flatten());
         }
     }
 
     fn skip_mistake(&mut self, change: &Change, after: Option<Row>) {
-        let life = &mut self.life;
+        let row_state = &mut self.row_state;
         if let Some((old, new)) = self.now.as_ref().zip(after.as_ref()) {
-            life.add_mistake(self.scope.table(), [old, new]);
+            row_state.add_mistake(self.scope.table(), [old, new]);
         }
-        life.is_only_loaded |= change.role == Role::Load && life.target.is_none();
-        life.past.was_away |= after.is_none() && self.now.is_some();
-        let start = life.past.wrong.as_ref().map_or(change.time(), |wrong| *wrong.start());
-        life.past.wrong = Some(start..=u64::MAX);
+        row_state.is_only_loaded |= change.role == Role::Load && row_state.target.is_none();
+        row_state.past.was_away |= after.is_none() && self.now.is_some();
+        let start = row_state.past.wrong.as_ref().map_or(change.time(), |wrong| *wrong.start());
+        row_state.past.wrong = Some(start..=u64::MAX);
         self.now = after;
     }
 
@@ -199,24 +199,31 @@ impl<'a> KeyedRow<'a> {
             if self.now.is_none() {
                 self.turn_to_closest(after, change.time());
             }
-            self.life.add_rescue(self.now.as_ref(), after);
+            self.row_state.add_rescue(self.now.as_ref(), after);
         }
-        let is_back = is_as_wanted(self.scope.table(), after.as_ref(), self.life.target.as_ref());
-        let start = self.life.past.wrong.as_ref().map_or(change.time(), |wrong| *wrong.start());
+        let is_back =
+            is_as_wanted(self.scope.table(), after.as_ref(), self.row_state.target.as_ref());
+        let start =
+            self.row_state.past.wrong.as_ref().map_or(change.time(), |wrong| *wrong.start());
         self.may_have_other_row &= !is_back;
-        self.life.past.wrong = Some(start..=if is_back { change.time() } else { u64::MAX });
+        self.row_state.past.wrong = Some(start..=if is_back { change.time() } else { u64::MAX });
         self.now = after;
     }
 
     /// If several rows compete for the key, assigns it to the one that most closely matches the row
     /// that a rescue inserted.
     fn turn_to_closest(&mut self, inserted: &Row, time: u64) {
-        let distance = |life: &Life| {
-            life.target.as_ref().map(|row| differences(self.scope.table(), inserted, row).count())
+        let distance = |row_state: &RowState| {
+            row_state
+                .target
+                .as_ref()
+                .map(|row| differences(self.scope.table(), inserted, row).count())
         };
         let displaced = (0..self.aside.len()).filter(|at| self.aside[*at].past.displaced.is_some());
         let closest = displaced.min_by_key(|at| distance(&self.aside[*at]));
-        if let Some(at) = closest.filter(|at| distance(&self.aside[*at]) < distance(&self.life)) {
+        if let Some(at) =
+            closest.filter(|at| distance(&self.aside[*at]) < distance(&self.row_state))
+        {
             self.displace(time);
             self.resume(at);
         }
@@ -227,13 +234,17 @@ impl<'a> KeyedRow<'a> {
     fn add_return(&mut self, mut change: Change) {
         let Some(after) = change.after.take() else { return self.keep(&change, None, false) };
         match (&change.before, &self.now) {
-            (None, None) if self.life.is_copied || self.aside.iter().any(|life| life.is_copied) => {
+            (None, None)
+                if self.row_state.is_copied
+                    || self.aside.iter().any(|row_state| row_state.is_copied) =>
+            {
                 self.skip_rescue(&change, Some(after));
             }
-            (Some(_), Some(_)) if self.life.target.is_none() => self.now = Some(after),
+            (Some(_), Some(_)) if self.row_state.target.is_none() => self.now = Some(after),
             (Some(before), Some(now)) => {
                 let mut known = now.clone();
-                for &at in self.life.copied_columns.iter().filter(|at| before[**at] != after[**at])
+                for &at in
+                    self.row_state.copied_columns.iter().filter(|at| before[**at] != after[**at])
                 {
                     known[at].clone_from(&after[at]);
                 }
@@ -247,32 +258,34 @@ impl<'a> KeyedRow<'a> {
     /// Accepts the values that a settled rescue wrote as the target, wherever that rescue knew of
     /// all the mistakes. The rest of its write is treated as a kept change.
     fn accept(&mut self, change: &Change, after: Option<Row>) {
-        let facts = self.scope.facts;
+        let inputs = self.scope.inputs;
         let knew =
-            |plans: PlanSet| plans.difference(&change.plans).all(|plan| !facts.counts(*plan));
+            |plans: PlanSet| plans.difference(&change.plans).all(|plan| !inputs.counts(*plan));
         let Some(columns) = self.changed_columns(after.as_ref()) else {
-            if let Some(new) =
-                after.as_ref().filter(|_| self.life.target.is_some() && !knew(self.life.plans()))
+            if let Some(new) = after
+                .as_ref()
+                .filter(|_| self.row_state.target.is_some() && !knew(self.row_state.plans()))
             {
                 for (at, value) in new.iter().enumerate() {
-                    if knew(self.life.plans_of(at)) {
-                        self.life.accept(at, value);
+                    if knew(self.row_state.plans_of(at)) {
+                        self.row_state.accept(at, value);
                     }
                 }
                 return self.skip_rescue(change, after);
             }
-            if !knew(self.life.plans()) || self.life.target.is_some() && after.is_none() {
+            if !knew(self.row_state.plans()) || self.row_state.target.is_some() && after.is_none() {
                 return self.keep(change, after, false);
             }
-            self.aside.retain(|life| life.past.deletion.is_none() || !knew(life.plans()));
-            self.life.forget_conflicts();
-            self.life.target.clone_from(&after);
+            self.aside
+                .retain(|row_state| row_state.past.deletion.is_none() || !knew(row_state.plans()));
+            self.row_state.forget_conflicts();
+            self.row_state.target.clone_from(&after);
             return self.skip_rescue(change, after);
         };
         let (Some(now), Some(new)) = (&mut self.now, &after) else { return };
         for at in columns {
-            if self.life.target.is_some() && knew(self.life.plans_of(at)) {
-                self.life.accept(at, &new[at]);
+            if self.row_state.target.is_some() && knew(self.row_state.plans_of(at)) {
+                self.row_state.accept(at, &new[at]);
                 now[at].clone_from(&new[at]);
             }
         }
@@ -284,9 +297,9 @@ impl<'a> KeyedRow<'a> {
         if before == after {
             return;
         }
-        self.is_torn |= before.is_some() != self.life.target.is_some();
+        self.is_torn |= before.is_some() != self.row_state.target.is_some();
         self.may_have_other_row &=
-            !is_as_wanted(self.scope.table(), after.as_ref(), self.life.target.as_ref());
+            !is_as_wanted(self.scope.table(), after.as_ref(), self.row_state.target.as_ref());
         self.is_torn |= self.may_have_other_row;
         match (before, after) {
             (Some(before), Some(after)) => self.keep_update(change, &before, after),
@@ -294,123 +307,132 @@ impl<'a> KeyedRow<'a> {
             (None, Some(after)) => self.keep_insert(change, after),
             (None, None) => {}
         }
-        self.life.past.written_at = change.time();
+        self.row_state.past.written_at = change.time();
     }
 
     fn keep_update(&mut self, change: &Change, before: &Row, after: Row) {
-        self.life.past.was_away = false;
-        self.life.past.before_updates.get_or_insert_with(|| before.clone());
-        if self.life.target.is_none() {
-            self.life.target = Some(after);
-            return self.life.add_conflict(Conflict::InsertInUse);
+        self.row_state.past.was_away = false;
+        self.row_state.past.before_updates.get_or_insert_with(|| before.clone());
+        if self.row_state.target.is_none() {
+            self.row_state.target = Some(after);
+            return self.row_state.add_conflict(Conflict::InsertInUse);
         }
-        self.life.update(self.scope, [before, &after], change);
+        self.row_state.update(self.scope, [before, &after], change);
     }
 
     fn keep_insert(&mut self, change: &Change, row: Row) {
         let table = self.scope.table();
         let equals = |other: Option<&Row>| is_as_wanted(table, Some(&row), other);
-        if equals(self.life.target.as_ref()) {
-            self.life.is_reset_by_others = true;
-            self.life.past.was_away = false;
-            return self.life.forget_conflicts();
+        if equals(self.row_state.target.as_ref()) {
+            self.row_state.is_reset_by_others = true;
+            self.row_state.past.was_away = false;
+            return self.row_state.forget_conflicts();
         }
         // A row that is deleted and reinserted unchanged is still the same row, with the same
         // mistakes.
-        let is_same = |life: &Life| equals(life.past.deletion.as_ref().map(|one| &one.row));
-        if self.life.target.is_none()
+        let is_same =
+            |row_state: &RowState| equals(row_state.past.deletion.as_ref().map(|one| &one.row));
+        if self.row_state.target.is_none()
             && let Some(at) = self.aside.iter().rposition(is_same)
         {
             return self.resume(at);
         }
-        if let Some((_, life)) =
-            self.removed.take().filter(|(old, _)| self.life.target.is_none() && *old == row)
+        if let Some((_, row_state)) =
+            self.removed.take().filter(|(old, _)| self.row_state.target.is_none() && *old == row)
         {
-            self.life = *life;
+            self.row_state = *row_state;
             return;
         }
-        if self.life.target.is_some() {
+        if self.row_state.target.is_some() {
             self.displace(change.time());
-            self.life.add_labels(&change.plans, None);
+            self.row_state.add_labels(&change.plans, None);
         }
-        let Past { deletion, predecessor, .. } = std::mem::take(&mut self.life.past);
-        self.life.past.predecessor = deletion.filter(|one| !equals(Some(&one.row))).or(predecessor);
-        self.life.target = Some(row);
+        let Past { deletion, predecessor, .. } = std::mem::take(&mut self.row_state.past);
+        self.row_state.past.predecessor =
+            deletion.filter(|one| !equals(Some(&one.row))).or(predecessor);
+        self.row_state.target = Some(row);
     }
 
     fn keep_delete(&mut self, change: &Change, row: Row, may_move: bool) {
-        let life = &mut self.life;
-        let is_unwanted = life.target.is_none() || life.conflict == Some(Conflict::InsertInUse);
+        let row_state = &mut self.row_state;
+        let is_unwanted =
+            row_state.target.is_none() || row_state.conflict == Some(Conflict::InsertInUse);
         let has_conflict = match is_unwanted {
             true => may_move,
-            false => life.objects_to_delete(self.scope, &row, change.record.commit_ts, may_move),
+            false => {
+                row_state.objects_to_delete(self.scope, &row, change.record.commit_ts, may_move)
+            }
         };
         if is_unwanted && may_move {
-            life.add_conflict(Conflict::Moved);
+            row_state.add_conflict(Conflict::Moved);
         }
         // The DDL undo follows such column values to a new key, or discards them.
-        life.old_rows.retain(|old| old.is_whole);
-        life.copied_columns.clear();
-        life.is_only_loaded = false;
-        life.is_reset_by_others |= is_unwanted && !has_conflict;
+        row_state.old_rows.retain(|old| old.is_whole);
+        row_state.copied_columns.clear();
+        row_state.is_only_loaded = false;
+        row_state.is_reset_by_others |= is_unwanted && !has_conflict;
         let time = change.record.start_ts.raw()..=change.time();
         let deletion = Some(Deletion { row, time, may_move });
-        life.past.deletion.clone_from(&deletion);
+        row_state.past.deletion.clone_from(&deletion);
         if has_conflict {
-            let is_copied = life.is_copied;
-            self.aside.push(std::mem::take(life));
-            life.is_copied = is_copied;
-            life.past.deletion = deletion;
-            life.add_labels(&change.plans, None);
+            let is_copied = row_state.is_copied;
+            self.aside.push(std::mem::take(row_state));
+            row_state.is_copied = is_copied;
+            row_state.past.deletion = deletion;
+            row_state.add_labels(&change.plans, None);
         }
-        life.target = None;
-        life.forget_conflicts();
-        if let Some(at) = self.aside.iter().rposition(|life| life.past.displaced.is_some()) {
+        row_state.target = None;
+        row_state.forget_conflicts();
+        if let Some(at) =
+            self.aside.iter().rposition(|row_state| row_state.past.displaced.is_some())
+        {
             self.resume(at);
         }
     }
 
     /// Moves the row to `aside`, because another row takes its key.
     fn displace(&mut self, time: u64) {
-        let mut life = std::mem::take(&mut self.life);
-        life.add_conflict(Conflict::KeyTaken);
-        life.past.displaced = life.target.clone().map(|row| (row, time));
-        self.aside.push(life);
+        let mut row_state = std::mem::take(&mut self.row_state);
+        row_state.add_conflict(Conflict::KeyTaken);
+        row_state.past.displaced = row_state.target.clone().map(|row| (row, time));
+        self.aside.push(row_state);
     }
 
     fn resume(&mut self, at: usize) {
-        let ended = std::mem::replace(&mut self.life, self.aside.remove(at));
-        self.life.resume();
-        self.life.add_labels(&ended.plans(), None);
-        self.life.is_copied |= ended.is_copied;
-        self.life.old_rows.extend(ended.old_rows);
+        let ended = std::mem::replace(&mut self.row_state, self.aside.remove(at));
+        self.row_state.resume();
+        self.row_state.add_labels(&ended.plans(), None);
+        self.row_state.is_copied |= ended.is_copied;
+        self.row_state.old_rows.extend(ended.old_rows);
     }
 
     fn remove(&mut self, ddl: &Change) {
-        let is_wrong = self.life.target.is_some() && self.life.target != self.now;
+        let is_wrong = self.row_state.target.is_some() && self.row_state.target != self.now;
         if let Some(row) = self.now.take().filter(|_| is_wrong && self.links.is_empty()) {
-            self.removed = Some((row, Box::new(self.life.clone())));
+            self.removed = Some((row, Box::new(self.row_state.clone())));
         }
         self.plans.extend(&ddl.plans);
         self.links.clear();
         self.is_torn = false;
         self.may_have_other_row = false;
-        for life in self.aside.iter_mut().chain([&mut self.life]) {
-            life.add_labels(&ddl.plans, None);
-            life.forget_conflicts();
-            life.past = Default::default();
-            life.copied_columns.clear();
-            life.is_only_loaded = false;
-            if life.target.take().is_some() && (life.original.is_some() || life.damaged.is_some()) {
-                life.removal = Some(Removal::Ddl(ddl.record.commit_ts));
+        for row_state in self.aside.iter_mut().chain([&mut self.row_state]) {
+            row_state.add_labels(&ddl.plans, None);
+            row_state.forget_conflicts();
+            row_state.past = Default::default();
+            row_state.copied_columns.clear();
+            row_state.is_only_loaded = false;
+            if row_state.target.take().is_some()
+                && (row_state.original.is_some() || row_state.damaged.is_some())
+            {
+                row_state.removal = Some(Removal::Ddl(ddl.record.commit_ts));
             }
         }
     }
 
     pub(super) fn finish(mut self, targets: &mut Vec<Target>) {
         let table = self.scope.table();
-        self.actions.catch_up(self.scope, &mut self.life, self.now.as_ref(), u64::MAX);
-        let mut wanted = self.life.take_wanted(table);
+        self.actions.catch_up(self.scope, &mut self.row_state, self.now.as_ref(), u64::MAX);
+        let mut wanted = self.row_state.take_wanted(table);
         if let Some((wanted, now)) = wanted.as_mut().zip(self.now.as_ref()) {
             for (at, value) in wanted.iter_mut().enumerate() {
                 if value.is_none() && table.columns[at].is_writable() {
@@ -418,18 +440,18 @@ impl<'a> KeyedRow<'a> {
                 }
             }
         }
-        for mut life in self.aside {
+        for mut row_state in self.aside {
             // The new row may have been updated to match the old one.
-            if wanted.is_some() && is_as_wanted(table, wanted.as_ref(), life.target.as_ref()) {
-                self.life.old_rows.append(&mut life.old_rows);
+            if wanted.is_some() && is_as_wanted(table, wanted.as_ref(), row_state.target.as_ref()) {
+                self.row_state.old_rows.append(&mut row_state.old_rows);
                 continue;
             }
-            life.past.deletion = None;
-            let target = life.into_target(self.scope, None, None);
+            row_state.past.deletion = None;
+            let target = row_state.into_target(self.scope, None, None);
             targets.push(Target { plans: self.plans.clone(), ..target });
         }
-        self.life.past.is_torn = self.is_torn;
-        let mut target = self.life.into_target(self.scope, self.now, wanted);
+        self.row_state.past.is_torn = self.is_torn;
+        let mut target = self.row_state.into_target(self.scope, self.now, wanted);
         target.follows_parent = self.actions.has_acted;
         let is_untouched = self.changes == 1 && !target.follows_parent;
         if is_untouched && target.old_rows.iter().any(|row| row.is_untried) {

@@ -7,8 +7,8 @@ use binlog_catalog::{Row, Table};
 use binlog_net_changes::codec::put_value;
 use binlog_row_changes::split_updates::Link;
 
-use super::life::Scope;
-use crate::facts::PlanSet;
+use super::row_state::Scope;
+use crate::inputs::PlanSet;
 use crate::labels::change::{Change, Role};
 use crate::plan::{Answer, Resolution};
 use crate::target::{Conflict, Fate, OldRow, Past, Question, Removal, Target, whole_rows_of};
@@ -118,7 +118,7 @@ impl Copies {
                 let name = (added > 0 && self.missing > 0).then(|| copies_name(scope));
                 let answer = name.and_then(|name| {
                     let fits = |answer: &Answer| answer.column.is_same_name(&name);
-                    scope.facts.resolution(&self.plans, change.record.commit_ts, fits)
+                    scope.inputs.resolution(&self.plans, change.record.commit_ts, fits)
                 });
                 self.keep(added, may_move, answer);
             }
@@ -208,7 +208,7 @@ impl Copies {
             target.past.was_away &= !self.has_kept_inserts;
             targets.push(target);
         }
-        let own = |conflict| scope.facts.has_own(&self.plans).then_some(conflict);
+        let own = |conflict| scope.inputs.has_own(&self.plans).then_some(conflict);
         if self.doubtful > 0 {
             let question = Question { column: copies_name(scope), may_be_counter: true };
             let conflict = own(Conflict::EqualRow(question));

@@ -2,15 +2,15 @@
 //! of rescues and applying all other changes. Cross-row constraints are checked afterward, in
 //! `constraints`.
 //!
-//! `keyed` tracks the successive rows under one key, and `life` tracks the columns of each row,
-//! using `counter` for delta arithmetic. `actions` replays referential actions on a child row, and
-//! `keyless` counts the copies of a row in a keyless table.
+//! `keyed` tracks the successive rows under one key, and `row_state` tracks the columns of each
+//! row, using `counter` for delta arithmetic. `actions` replays referential actions on a child row,
+//! and `keyless` counts the copies of a row in a keyless table.
 
 mod actions;
 mod counter;
 mod keyed;
 mod keyless;
-mod life;
+mod row_state;
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -24,7 +24,7 @@ use binlog_row_changes::split_updates::Link;
 pub(crate) use self::actions::assign;
 use self::keyed::KeyedRow;
 use self::keyless::Copies;
-use self::life::Scope;
+use self::row_state::Scope;
 use crate::labels::LabelledChanges;
 use crate::labels::change::{Change, Role};
 use crate::labels::derived::{DerivedColumn, Staleness};
@@ -37,7 +37,7 @@ pub(crate) fn for_each_target(
     mut each: impl FnMut(Target) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let LabelledChanges {
-        facts,
+        inputs,
         lineages,
         altered,
         changes,
@@ -54,7 +54,8 @@ pub(crate) fn for_each_target(
             row.finish(&mut targets);
         }
         let number = change.lineage;
-        let scope = Scope { facts, lineage: &lineages[number], number, all_references: references };
+        let scope =
+            Scope { inputs, lineage: &lineages[number], number, all_references: references };
         if change.role == Role::Untraceable {
             targets.push(untraceable(scope, change, reasons));
         } else {
@@ -125,10 +126,10 @@ impl<'a> OpenRow<'a> {
     }
 
     fn add(&mut self, change: Change) {
-        let mut plans = change.plans.iter().map(|at| &self.scope.facts.plans[*at]);
+        let mut plans = change.plans.iter().map(|at| &self.scope.inputs.plans[*at]);
         self.is_inferred |= plans.any(|plan| plan.inferred.contains(&change.record));
         for (state, column) in self.staleness.iter_mut().zip(self.table.derived) {
-            column.add(state, &change, self.scope.facts.has_own(&change.plans));
+            column.add(state, &change, self.scope.inputs.has_own(&change.plans));
         }
         if let Replay::Keyless(copies) = &mut self.replay {
             copies.note(&change);

@@ -1,4 +1,4 @@
-//! The replay state of one row (a `Life`): its target and conflicts, column by column. Several rows
+//! The replay state of one row: its target and conflicts, column by column. Several rows
 //! may hold the same key in succession, and each has its own state.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,8 +7,8 @@ use binlog_catalog::{Row, Table, Value};
 use binlog_types::CommitTs;
 
 use super::counter::{add_difference, is_flag, is_time_of};
-use crate::facts::{Facts, PlanSet};
 use crate::history::lineage::Lineage;
+use crate::inputs::{Inputs, PlanSet};
 use crate::labels::change::{Change, Role};
 use crate::labels::key_changes::ActiveReference;
 use crate::plan::Resolution;
@@ -17,7 +17,7 @@ use crate::target::{Conflict, OldRow, Past, Question, Removal, Target, differenc
 /// The context shared by all rows of a table.
 #[derive(Clone, Copy)]
 pub(super) struct Scope<'a> {
-    pub(super) facts: &'a Facts,
+    pub(super) inputs: &'a Inputs,
     pub(super) lineage: &'a Lineage,
     /// The index of `lineage` among all lineages.
     pub(super) number: usize,
@@ -36,7 +36,7 @@ impl<'a> Scope<'a> {
 }
 
 #[derive(Clone, Default)]
-pub(super) struct Life {
+pub(super) struct RowState {
     pub(super) target: Option<Row>,
     /// The plans that label an insert or a delete, and the plans that label a change of a column.
     row_plans: PlanSet,
@@ -70,7 +70,7 @@ pub(super) struct Life {
     pub(super) past: Past,
 }
 
-impl Life {
+impl RowState {
     /// Records the plans that label a change of `columns`, or of the whole row if `columns` is
     /// `None`.
     pub(super) fn add_labels(&mut self, plans: &PlanSet, columns: Option<&[usize]>) {
@@ -160,7 +160,7 @@ impl Life {
         at: CommitTs,
         is_number: bool,
     ) -> Option<Resolution> {
-        scope.facts.resolution(&self.plans_of(column), at, |answer| {
+        scope.inputs.resolution(&self.plans_of(column), at, |answer| {
             (is_number || answer.resolution != Resolution::Counter)
                 && scope.lineage.had_name(column, &answer.column)
         })
@@ -239,7 +239,7 @@ impl Life {
     }
 
     fn question(&self, scope: Scope<'_>, column: usize, may_be_counter: bool) -> Option<Question> {
-        let is_own = scope.facts.has_own(&self.plans_of(column));
+        let is_own = scope.inputs.has_own(&self.plans_of(column));
         is_own.then(|| Question { column: scope.lineage.column_name(column), may_be_counter })
     }
 
@@ -307,7 +307,7 @@ impl Life {
         let questions = self.conflicts.into_values().flatten();
         let conflict =
             self.conflict.or_else(|| has_columns.then(|| Conflict::Written(questions.collect())));
-        let is_own = scope.facts.has_own(&self.conflict_plans);
+        let is_own = scope.inputs.has_own(&self.conflict_plans);
         if conflict.is_some() && !is_own {
             self.old_rows.retain(|row| row.is_whole && wanted.is_some());
         }

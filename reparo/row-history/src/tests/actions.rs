@@ -54,7 +54,7 @@ fn a_newer_child_follows_its_parent_back_from_a_mistaken_key() {
 fn a_child_follows_its_parent_through_a_captured_shift_of_keys() {
     let writes = |shift| {
         let mut story = family("id", "RESTRICT", "CASCADE");
-        story.facts.is_captured = true;
+        story.inputs.is_captured = true;
         story.mistake("c 1,1>; c 2,2>").kept(shift).writes()
     };
     assert_eq!(writes("p 1,10>; p 2,20>2,10; p >3,20"), "c >1,2; c >2,3");

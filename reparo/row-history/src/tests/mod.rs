@@ -97,7 +97,7 @@ fn a_number_that_is_back_by_a_later_write_is_suspect_until_the_user_answers() {
 }
 
 fn answered(mut story: Story, column: &str, resolution: Resolution) -> Story {
-    let plan = &mut story.facts.plans[0];
+    let plan = &mut story.inputs.plans[0];
     let (column, counted) = (column.to_owned(), [plan.id.clone()].into());
     plan.answers.push(Answer { column, resolution, counted, through: None });
     story
@@ -115,7 +115,7 @@ fn an_equal_later_row_without_a_key_is_a_new_row_or_a_repair_as_the_user_says() 
 fn a_captured_shift_of_keys_gives_no_row_the_values_of_its_neighbour() {
     let writes = |later| {
         let mut story = story("id v w");
-        story.facts.is_captured = true;
+        story.inputs.is_captured = true;
         story.mistake("t 2,20,2>2,0,2; t 3,30,3>3,0,3").kept(later).writes()
     };
     let shift = writes("t 1,0,1>; t 2,0,2>2,0,1; t 3,0,3>3,0,2; t >4,0,3");

@@ -12,7 +12,7 @@ use binlog_catalog::{
 use binlog_sql_client::definitions::{ForeignKey, ForeignKeyActions, Reference};
 use binlog_types::{CommitTs, JobId, RecordId, SchemaVersion, StartTs, TableId};
 
-use crate::{Facts, Fate, History, Plan, Run, Target, Targets};
+use crate::{Fate, History, Inputs, Plan, Run, Target, Targets};
 
 /// A table of the database `d` with integers. A first column `id` is its primary key.
 pub(super) fn table(id: i64, name: &str, columns: &str) -> TableRef {
@@ -31,7 +31,7 @@ pub(super) fn table(id: i64, name: &str, columns: &str) -> TableRef {
 }
 
 pub(super) struct Story {
-    pub(super) facts: Facts,
+    pub(super) inputs: Inputs,
     tables: BTreeMap<String, TableRef>,
     events: Vec<Event>,
 }
@@ -40,13 +40,13 @@ impl Story {
     pub(super) fn new(tables: impl IntoIterator<Item = TableRef>) -> Self {
         let tables =
             BTreeMap::from_iter(tables.into_iter().map(|one| (one.table.name.clone(), one)));
-        let facts = Facts {
+        let inputs = Inputs {
             plans: vec![Plan::new("mistake", CommitTs::new(10), None)],
             own: [0].into(),
             tables: tables.values().map(QualifiedName::of).collect(),
-            ..Facts::default()
+            ..Inputs::default()
         };
-        Story { facts, tables, events: Vec::new() }
+        Story { inputs, tables, events: Vec::new() }
     }
 
     /// Adds the foreign key from `c.p` to a column of `p`.
@@ -63,7 +63,7 @@ impl Story {
     ) -> Self {
         let [child, parent] = names.map(|name| QualifiedName::new("d", name));
         let columns = vec![Reference { child: parent.table.clone(), parent: column.to_owned() }];
-        self.facts.foreign_keys.push(ForeignKeyActions {
+        self.inputs.foreign_keys.push(ForeignKeyActions {
             key: ForeignKey { name: "fk".to_owned(), child, parent, columns },
             on_delete: on_delete.to_owned(),
             on_update: on_update.to_owned(),
@@ -108,7 +108,7 @@ impl Story {
 
     pub(super) fn mistake(mut self, changes: &str) -> Self {
         let record = self.next_record();
-        self.facts.plans[0].transactions.insert(record);
+        self.inputs.plans[0].transactions.insert(record);
         self.kept(changes)
     }
 
@@ -120,7 +120,7 @@ impl Story {
             .column("state", ColumnType::text());
         let table = TableRef { schema: REPARO_SCHEMA.into(), table: Arc::new(marks.build()) };
         let mark = [&*id, "running"].map(|text| Some(Value::Text(text.to_owned().into())));
-        let plan = &mut self.facts.plans[0];
+        let plan = &mut self.inputs.plans[0];
         plan.runs.push(Run { id, shared: [plan.id.clone()].into(), ..Run::default() });
         self = self.kept(changes);
         if let Some(Event::Transaction(txn)) = self.events.last_mut() {
@@ -158,7 +158,7 @@ impl Story {
     }
 
     pub(super) fn history(self) -> History {
-        let mut history = History::new(self.facts);
+        let mut history = History::new(self.inputs);
         self.events.iter().for_each(|event| history.add_event(event).unwrap());
         history
     }

@@ -6,7 +6,7 @@ use binlog_catalog::meta::job_type;
 use binlog_catalog::{Database, Ddl, Event, SchemaChange, TableRef};
 use binlog_error::Error;
 use binlog_range::{CheckedRange, Source};
-use binlog_state_tables::own_tables::{UNDO, mark_statement};
+use binlog_state_tables::own_tables::{UNDO, marker_row_upsert};
 use binlog_types::{CommitTs, Range, TableId};
 
 use super::last_writes::settings_of;
@@ -109,7 +109,7 @@ fn mark_id(run: &Run<'_>) -> String {
 /// Writes a marker row for [`repeat_note`], because the journal does not record the source.
 pub(super) async fn remember(run: &mut Run<'_>) -> Result<(), Error> {
     let id = mark_id(run);
-    let mark = mark_statement(&run.server.session, &id, "ddl", &id, run.ddl.commit_ts);
+    let mark = marker_row_upsert(&run.server.session, &id, "ddl", &id, run.ddl.commit_ts);
     run.server.execute(&mark).await.map(drop)
 }
 

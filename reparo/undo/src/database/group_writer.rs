@@ -26,7 +26,7 @@ use crate::sql::write_zone::WriteZone;
 pub(super) struct WriteOutcome {
     pub(super) misses: Vec<FailedChange>,
     /// The number of rows that already had their desired values.
-    pub(super) were_wanted: u64,
+    pub(super) already_restored_rows: u64,
     /// The statement had an effect that is not in the plan, so the transaction must not commit.
     pub(super) is_spoiled: bool,
 }
@@ -36,7 +36,7 @@ impl WriteOutcome {
     fn add(&mut self, indexes: &[usize], subset: WriteOutcome) {
         let misses = subset.misses.into_iter();
         self.misses.extend(misses.map(|miss| FailedChange { index: indexes[miss.index], ..miss }));
-        self.were_wanted += subset.were_wanted;
+        self.already_restored_rows += subset.already_restored_rows;
         self.is_spoiled |= subset.is_spoiled;
     }
 
@@ -149,7 +149,7 @@ impl GroupWriter<'_> {
         } else {
             let left =
                 rows_not_in(self.session, group, RowState::Wanted, ReadMode::Locking).await?;
-            written.were_wanted = (group.changes().len() - left.len()) as u64;
+            written.already_restored_rows = (group.changes().len() - left.len()) as u64;
             left
         };
         for index in one_by_one {
@@ -229,7 +229,7 @@ impl GroupWriter<'_> {
                 let reading = if unchanged == 0 { ReadMode::Snapshot } else { ReadMode::Locking };
                 let left = rows_not_in(self.session, group, RowState::Wanted, reading).await?;
                 let left_rows = left.len() as u64;
-                written.were_wanted = unchanged.saturating_sub(left_rows);
+                written.already_restored_rows = unchanged.saturating_sub(left_rows);
                 written.is_spoiled = left_rows > unchanged || is_lax && left_rows > 0;
                 let obstacle = if written.is_spoiled {
                     Obstacle::DoesNotFit

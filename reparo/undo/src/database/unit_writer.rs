@@ -99,7 +99,7 @@ impl UnitWriter<'_> {
         {
             return Err(miss.error(group, &self.report.masks));
         }
-        if written.were_wanted > 0 && self.on_conflict == OnConflict::Stop {
+        if written.already_restored_rows > 0 && self.on_conflict == OnConflict::Stop {
             return Err(self.first_difference(group).await);
         }
         if part.content == Content::SingleRows && !written.is_spoiled {
@@ -115,7 +115,7 @@ impl UnitWriter<'_> {
 
     fn report_single_rows(&mut self, group: &GuardedGroup, written: &WriteOutcome) {
         let phase = group.phase();
-        self.report.add_unchanged(&group.changes()[0].table, phase, written.were_wanted);
+        self.report.add_unchanged(&group.changes()[0].table, phase, written.already_restored_rows);
         for miss in &written.misses {
             let mut change = group.changes()[miss.index].clone();
             // Some copies of a keyless row may have been deleted.

@@ -15,7 +15,7 @@ impl Entry {
         matches!(self.doubt.cause, DoubtCause::SetAside | DoubtCause::LeftBehind)
     }
 
-    pub(super) fn is_set_aside(&self) -> bool {
+    pub(super) fn is_quarantined(&self) -> bool {
         self.doubt.cause == DoubtCause::SetAside && self.is_current()
     }
 
@@ -46,12 +46,12 @@ impl Entry {
 }
 
 impl List {
-    pub(crate) fn has_tables_aside(&self) -> bool {
-        self.entries.iter().any(Entry::is_set_aside)
+    pub(crate) fn has_quarantined_tables(&self) -> bool {
+        self.entries.iter().any(Entry::is_quarantined)
     }
 
-    pub(crate) fn is_set_aside(&self, database: &str, table: &str) -> bool {
-        self.entries.iter().any(|entry| entry.is_set_aside() && entry.has_name(database, table))
+    pub(crate) fn is_quarantined(&self, database: &str, table: &str) -> bool {
+        self.entries.iter().any(|entry| entry.is_quarantined() && entry.has_name(database, table))
     }
 
     /// Whether a table is quarantined, or a DDL can bring back one that was.
@@ -104,7 +104,7 @@ impl List {
         position: CommitTs,
     ) -> Option<Doubt> {
         let ends = |entry: &mut Entry| {
-            entry.is_set_aside()
+            entry.is_quarantined()
                 && entry.has_name(database, table)
                 && entry.followed_through.max(entry.doubt.since) <= position
         };

@@ -23,7 +23,7 @@ impl Connection {
 
     /// Whether the table at `location` is quarantined.
     pub(crate) fn leaves_out(&self, location: &ErrorLocation) -> bool {
-        self.doubts.is_set_aside(&location.schema, &location.table)
+        self.doubts.is_quarantined(&location.schema, &location.table)
     }
 
     /// Flags the table as suspect if the server altered a value that the last statement wrote.

@@ -180,7 +180,7 @@ impl BulkDelete {
     }
 
     async fn delete(&self, connection: &mut Connection, sql: &str) -> Result<u64, RowError> {
-        let result = connection.execute_search(&Arc::new(sql.to_owned())).await;
+        let result = connection.execute_without_timeout(&Arc::new(sql.to_owned())).await;
         result.map_err(RowError::sql(&self.location, sql))
     }
 

@@ -88,7 +88,7 @@ impl DdlRun {
                 Err(error) => {
                     // The statement may have left a transaction open.
                     connection.close_session().await;
-                    connection.doubts.set_aside_for_ddl(&self.ddl, error).await?;
+                    connection.doubts.quarantine_for_ddl(&self.ddl, error).await?;
                     intent.is_done = true;
                     return self.save_intent(connection, sink_tables, intent).await;
                 }

@@ -44,7 +44,7 @@ impl Job {
         loop {
             match self.attempt(connection, sink_tables).await {
                 Err(error) if !matches!(self, Job::Ddl(_)) => {
-                    connection.doubts.set_aside_for_rows(error).await?;
+                    connection.doubts.quarantine_for_rows(error).await?;
                 }
                 result => return result,
             }

@@ -42,7 +42,7 @@ impl LargeStep {
         connection.rollback().await;
         let why = error.to_string();
         if !error.is_retryable() {
-            connection.doubts.set_aside_for_rows(error).await?;
+            connection.doubts.quarantine_for_rows(error).await?;
         }
         Err(Error::Interrupted { commit_ts: self.location().commit_ts, why })
     }

@@ -120,8 +120,10 @@ impl MassDelete {
                 "DELETE {}",
                 self.fingerprints.source(|index| deleted[index] > 0)
             ));
-            let found =
-                connection.execute_search(&sql).await.map_err(RowError::sql(&location, &sql))?;
+            let found = connection
+                .execute_without_timeout(&sql)
+                .await
+                .map_err(RowError::sql(&location, &sql))?;
             connection
                 .doubts
                 .check_copies(&location, "delete", Copies { expected, found }, &sql)

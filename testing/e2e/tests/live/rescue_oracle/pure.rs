@@ -10,7 +10,7 @@ use binlog_catalog::{ChangeKind, RowChange, TableRef, Value, tp};
 use binlog_net_changes::MemoryLimits;
 use binlog_row_changes::side_table::CopiedTable;
 use binlog_row_history::{
-    Answer, DdlMistake, Facts, Fate, History, Part, Plan, Resolution, Run, Target, Targets,
+    Answer, DdlMistake, Fate, History, Inputs, Part, Plan, Resolution, Run, Target, Targets,
 };
 use binlog_sql_client::definitions::{ForeignKey, ForeignKeyActions, Reference};
 use binlog_types::{CommitTs, JobId};
@@ -173,7 +173,7 @@ impl<'a> PureSite<'a> {
             parent: name_of(Table::Parent),
             columns,
         };
-        let mut facts = Facts {
+        let mut inputs = Inputs {
             copies: self.copies.iter().map(|(copy, ..)| copy.clone()).collect(),
             foreign_keys: vec![ForeignKeyActions {
                 key,
@@ -182,22 +182,22 @@ impl<'a> PureSite<'a> {
             }],
             tables: TABLES.map(name_of).into(),
             memory: MemoryLimits { max_bytes: 8 << 10, ..MemoryLimits::default() },
-            ..Facts::default()
+            ..Inputs::default()
         };
-        for copy in &mut facts.copies[foreseen..] {
+        for copy in &mut inputs.copies[foreseen..] {
             *copy = CopiedTable::foreseen(copy.job, copy.commit_ts, copy.table);
         }
         for mistake in &self.agreed {
             let plan = self.plans[mistake].clone();
-            facts.own.extend(own.contains(mistake).then_some(facts.plans.len()));
+            inputs.own.extend(own.contains(mistake).then_some(inputs.plans.len()));
             if plan.first > self.safe_point {
-                facts.plans.push(plan)
+                inputs.plans.push(plan)
             } else {
-                facts.settled.push(plan)
+                inputs.settled.push(plan)
             }
         }
-        let start = facts.plans.iter().map(|plan| plan.first).min();
-        let mut history = History::new(facts);
+        let start = inputs.plans.iter().map(|plan| plan.first).min();
+        let mut history = History::new(inputs);
         let mut events =
             self.tidb.events[..events].iter().filter(|event| Some(event.commit_ts()) >= start);
         events.try_for_each(|event| history.add_event(event))?;
@@ -341,9 +341,9 @@ impl Site for PureSite<'_> {
             ensure!(foreseen == self.left, "the plan has foreseen {foreseen:?}");
         }
         let with = |fate| Vec::from_iter(all.iter().filter(|target| target.fate == fate));
-        let facts = targets.facts();
+        let inputs = targets.inputs();
         let writes = with(Fate::Write);
-        let shared = facts.shared_ids(&all.iter().flat_map(|one| &one.plans).copied().collect());
+        let shared = inputs.shared_ids(&all.iter().flat_map(|one| &one.plans).copied().collect());
         let run = Run { id: format!("run-{}", self.tidb.events.len()), shared, ..Run::default() };
         for plan in &own {
             self.plan(*plan).shared.extend(run.shared.clone());

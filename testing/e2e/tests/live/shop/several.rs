@@ -184,7 +184,11 @@ pub(super) fn answer_of_a_part(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, TABLE, "UPDATE t SET v = v + 100")?;
     let command = case.newest("")? + " -yes";
     case.sql("UPDATE t SET v = v + 3 WHERE id = 1")?;
-    case.run(&format!("{command} -table shop.t -where id=1 -counters shop.t.v"), 0, " 1 row came back")?;
+    case.run(
+        &format!("{command} -table shop.t -where id=1 -counters shop.t.v"),
+        0,
+        " 1 row came back",
+    )?;
     case.run(&command, 0, "The incident is undone: 99 rows")?;
     case.expect("SELECT SUM(v) FROM t", "5053")
 }

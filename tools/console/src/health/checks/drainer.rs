@@ -148,14 +148,14 @@ fn check_doubts(state: &State, drainer: &str, status: &DrainerStatus, findings: 
     let table = ["-table", if doubts.len() == 1 { first.table.as_str() } else { "DB.TABLE" }];
     let copy = state.drainer_command("copy-table", drainer, &table);
     let trust = state.drainer_command("trust", drainer, &table);
-    let set_aside: HashSet<&String> = doubts
+    let quarantined: HashSet<&String> = doubts
         .iter()
         .filter(|doubt| doubt.cause == DoubtCause::SetAside)
         .map(|doubt| &doubt.table)
         .collect();
-    let otherwise = if set_aside.is_empty() {
+    let otherwise = if quarantined.is_empty() {
         format!("If you have made it equal yourself, run {trust}.")
-    } else if doubts.iter().all(|doubt| set_aside.contains(&doubt.table)) {
+    } else if doubts.iter().all(|doubt| quarantined.contains(&doubt.table)) {
         "A table that is set aside needs that copy.".to_owned()
     } else {
         format!(
