@@ -152,6 +152,8 @@ pub(crate) fn crashed_store() -> TempDir {
     // Leaves a bundle of which one prewrite is obsolete.
     write_together(&store, vec![prewrite(OPEN), prewrite(OPEN + 1), rollback(OPEN + 1)]).unwrap();
     barrier(&store);
+    // The next batch stores the watermark.
+    store.write(rollback(1)).unwrap();
     check(&store, "as it was made");
     crash_image(dir.path())
 }

@@ -86,6 +86,7 @@ fn corrupt_commits_stop_the_watermark_of_a_read_only_store() {
         vec![prewrite(130), with_extra(110, 111, b""), with_extra(120, 121, b"extra")];
     write_together(&store, commits_of_both).unwrap();
     store.write(rollback(130)).unwrap();
+    barrier(&store);
     store.write(prewrite(140)).unwrap();
     assert_eq!(store.watermark().raw(), 121);
     let image = crash_image(dir.path());
