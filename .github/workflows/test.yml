@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: 120
     container:
       # ./dev needs Debian 12. The version of Rust is `rust-version` of Cargo.toml.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # --privileged: the tests make user, mount, network and PID namespaces, and mount /proc in them.
       # --init: something must reap the children of the servers that the tests kill.
       options: --privileged --init

@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 120
     # test.yml explains these settings.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
       volumes:
         - /usr/local/lib/android:/unused/android

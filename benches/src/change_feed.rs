@@ -13,7 +13,7 @@ use binlog_types::{ClusterId, SchemaVersion, TableId, Ts};
 use bytes::{BufMut as _, Bytes};
 use rand::distr::Alphanumeric;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 const DATABASE: i64 = 2;
 const FIRST_TABLE_ID: u64 = 10;

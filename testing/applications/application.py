@@ -47,6 +47,10 @@ class Application(ABC):
         self.log = cleanup.enter_context((work / "log").open("a", buffering=1))
         self._cleanup = cleanup
 
+    def create_venv(self) -> None:
+        """Uses Debian's Python, for which the applications' requirements are pinned."""
+        self.run(["/usr/bin/python3.11", "-m", "venv", self.home])
+
     @abstractmethod
     def install(self) -> None:
         """Creates `self.home`."""

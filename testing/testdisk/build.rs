@@ -7,6 +7,7 @@ fn main() {
     let library = format!("{}/syncs.so", std::env::var("OUT_DIR").expect("cargo sets OUT_DIR"));
     let mut cc = Command::new("cc");
     cc.args([
+        "-std=c23",
         "-shared",
         "-fPIC",
         "-O1",

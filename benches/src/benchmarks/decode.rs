@@ -14,7 +14,7 @@ use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 use bytes::Bytes;
 use prost::Message as _;
 use rand::rngs::SmallRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use crate::process::Meter;
 use crate::report::Report;

@@ -1,7 +1,7 @@
 //! Writers with several open transactions, which they commit in random order.
 
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::fill::fill;
 use crate::report::Report;

@@ -11,7 +11,7 @@ use binlog_storage::Store;
 use binlog_types::{CommitTs, Ts};
 use prost::Message as _;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::index::{put_schema, table};
 use crate::load::{commit, prewrite};

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::load::{self, Oracle, commit, prewrite};
 use crate::options::Options;

@@ -5,7 +5,7 @@ use std::time::Instant;
 use anyhow::Context as _;
 use binlog_types::{CommitTs, Range};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::latency::Latencies;
 use crate::process::Meter;

@@ -14,7 +14,7 @@ use binlog_types::{CommitTs, SchemaVersion, SystemClock, TableId, Ts};
 use bytes::Bytes;
 use prost::Message as _;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::options::Options;
 

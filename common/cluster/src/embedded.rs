@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use binlog_fs::FileLock;
 use binlog_types::{ClusterId, NodeId, Ts};
-use rand::Rng as _;
+use rand::RngExt as _;
 use serde::{Deserialize, Serialize};
 
 use crate::registry::files;

@@ -402,8 +402,7 @@ fn incomplete_name(table: &str) -> String {
     if name.chars().count() <= MAX_NAME_CHARS {
         return name;
     }
-    let digest: String =
-        Sha256::digest(table).iter().take(12).map(|byte| format!("{byte:02x}")).collect();
+    let digest = hex::encode(&Sha256::digest(table)[..12]);
     format!("{INCOMPLETE_PREFIX}{digest}")
 }
 

@@ -7,7 +7,7 @@ use binlog_catalog::Event;
 use binlog_formats::relay::{Coverage, Error as LogError};
 use binlog_testdisk::{Disk, bits, flip_bit, rounds, seed};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::RelayError;
 use super::tests::{ONE_FILE, checkpoint, open, paths, recovered, try_open, ts, txn, write};

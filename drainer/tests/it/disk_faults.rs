@@ -12,7 +12,7 @@ use binlog_testkit::Process;
 use binlog_types::{CommitTs, Range};
 use binlog_workload::{Limit, Options, Workload};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::site::Site;
 

@@ -5,7 +5,7 @@ use binlog_testkit::Mysql;
 use binlog_types::{SchemaVersion, TableId};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 

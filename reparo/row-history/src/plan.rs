@@ -127,7 +127,7 @@ impl Plan {
     /// Creates a plan with no mistakes yet. The same part of the same incident always gets the same
     /// ID.
     pub fn new(incident: &str, first: CommitTs, part: Option<Part>) -> Self {
-        let digest = part.as_ref().map(|part| format!("{:x}", Sha256::digest(part.to_string())));
+        let digest = part.as_ref().map(|part| hex::encode(Sha256::digest(part.to_string())));
         let id =
             digest.map_or(incident.to_owned(), |digest| format!("{incident}-part-{digest:.12}"));
         Plan { id, incident: incident.to_owned(), first, part, ..Plan::default() }

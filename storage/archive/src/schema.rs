@@ -72,7 +72,7 @@ fn encode(
         checksum.update(&bytes);
         write(&bytes)?;
     }
-    Ok(format!("{:x}", checksum.finalize()))
+    Ok(hex::encode(checksum.finalize()))
 }
 
 pub(crate) fn download(bucket: &Bucket, file: &SchemaFile) -> Result<Vec<SchemaEntry>, Error> {
@@ -96,5 +96,5 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Vec<SchemaEntry>, prost::DecodeErro
 }
 
 fn sha256(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    hex::encode(Sha256::digest(bytes))
 }

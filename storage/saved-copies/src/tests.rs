@@ -10,7 +10,7 @@ use binlog_proto::saved::StoredRow;
 use binlog_types::{CommitTs, SchemaVersion, TableId, Ts};
 use prost::Message as _;
 use rand::rngs::SmallRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use super::*;
 

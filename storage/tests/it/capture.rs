@@ -9,7 +9,7 @@ use binlog_testdisk::{Disk, seed};
 use binlog_types::{CommitTs, Fragment, Gap, GapReason, SchemaVersion, StartTs};
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use crate::powerloss::{self, store_dir};

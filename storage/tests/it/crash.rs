@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use binlog_storage::{Store, Write};
 use binlog_types::CommitTs;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::support::*;
 

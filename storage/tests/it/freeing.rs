@@ -9,7 +9,7 @@ use binlog_storage::internals::{CopyDb, CopyId};
 use binlog_storage::{ImportedRecords, Store, Tuning};
 use binlog_types::{CommitTs, JobId};
 use rand::rngs::SmallRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use rustix::fs::{Mode, OFlags};
 
 use crate::support::{

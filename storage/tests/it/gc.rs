@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use binlog_storage::{Error, Store};
 use binlog_types::{CommitTs, Gap, GapReason};
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 
 use crate::support::*;
 

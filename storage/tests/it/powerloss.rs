@@ -13,7 +13,7 @@ use binlog_storage::{FailPoints, Store, Write};
 use binlog_testdisk::{Disk, rounds, seed};
 use binlog_types::CommitTs;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::failures::{POINTS, check};
 use crate::support::*;

@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import sys
 from pathlib import Path
 from urllib.parse import quote
 
@@ -26,7 +25,7 @@ class Airflow(Application):
     seconds_between_visits = 4.0
 
     def install(self) -> None:
-        self.run([sys.executable, "-m", "venv", self.home])
+        self.create_venv()
         requirements = Path(__file__).with_name("airflow-requirements.txt")
         flags = ["--no-deps", "--no-compile", "--disable-pip-version-check"]
         self.run([self.home / "bin/pip", "install", *flags, "-r", requirements])

@@ -1,6 +1,5 @@
 """Mailman 3 core from PyPI, in a virtual environment. There is no mail server."""
 
-import sys
 from pathlib import Path
 from urllib.parse import quote
 
@@ -36,7 +35,7 @@ class Mailman(Application):
     seconds_between_visits = 0.5
 
     def install(self) -> None:
-        self.run([sys.executable, "-m", "venv", self.home])
+        self.create_venv()
         requirements = Path(__file__).with_name("mailman-requirements.txt")
         flags = ["--no-deps", "--no-compile", "--disable-pip-version-check"]
         self.run([self.home / "bin/pip", "install", *flags, "-r", requirements])

@@ -1,6 +1,5 @@
 """MLflow's tracking store and model registry from PyPI, in a virtual environment."""
 
-import sys
 from pathlib import Path
 from urllib.parse import quote
 
@@ -26,7 +25,7 @@ class MLflow(Application):
     seconds_between_visits = 0.5
 
     def install(self) -> None:
-        self.run([sys.executable, "-m", "venv", self.home])
+        self.create_venv()
         requirements = Path(__file__).with_name("mlflow-requirements.txt")
         flags = ["--no-deps", "--no-compile", "--disable-pip-version-check"]
         self.run([self.home / "bin/pip", "install", *flags, "-r", requirements])

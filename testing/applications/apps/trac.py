@@ -1,6 +1,5 @@
 """Trac from PyPI, in a virtual environment."""
 
-import sys
 from urllib.parse import quote
 
 from application import DRIVERS, Accident, Application, Driver
@@ -21,7 +20,7 @@ class Trac(Application):
     seconds_between_visits = 2.0
 
     def install(self) -> None:
-        self.run([sys.executable, "-m", "venv", self.home])
+        self.create_venv()
         flags = ["--no-deps", "--no-compile", "--disable-pip-version-check"]
         self.run([self.home / "bin/pip", "install", *flags, f"Trac=={self.version}", *REQUIREMENTS])
 

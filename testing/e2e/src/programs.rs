@@ -13,11 +13,13 @@ pub fn program(name: &str) -> PathBuf {
 
 /// The directory in which [`program`] looks.
 pub(crate) fn programs_dir() -> PathBuf {
+    if let Some(dir) = std::env::var_os("BINLOG_PROGRAMS") {
+        return dir.into();
+    }
     let test = std::env::current_exe().expect("a test knows its own path");
-    // target/PROFILE/deps/it-… → target/PROFILE
-    let profile =
-        test.parent().and_then(|deps| deps.parent()).expect("a test lies in target/PROFILE/deps");
-    std::env::var_os("BINLOG_PROGRAMS").map_or(profile.to_owned(), PathBuf::from)
+    // target/PROFILE/build/PACKAGE/HASH/out/it-… → target/PROFILE
+    let build = test.ancestors().find(|dir| dir.ends_with("build"));
+    build.and_then(Path::parent).expect("a test is below target/PROFILE/build").to_owned()
 }
 
 pub(crate) fn program_in(dir: &Path, name: &str) -> PathBuf {

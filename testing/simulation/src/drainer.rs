@@ -9,7 +9,7 @@ use binlog_pump_client::RecordBatch;
 use binlog_sink::internals::{Jobs, Statements};
 use binlog_sink::{Checkpoint, Submissions};
 use binlog_types::{CommitTs, Range, SchemaVersion};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::destination::Destination;
 use crate::event::{DrainerEvent, Event};

@@ -12,7 +12,7 @@ use binlog_proto::store::ScanResponse;
 use binlog_pump_client::internals::{ByteBudget, Inbox, Merge, receive};
 use binlog_pump_client::{Error, Member, RecordBatch};
 use binlog_types::{CommitTs, Gap, GapReason, NodeId, Range};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use tokio::sync::mpsc;
 

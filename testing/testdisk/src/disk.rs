@@ -4,7 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use rand::Rng;
+use rand::RngExt;
 use tempfile::TempDir;
 
 use crate::image::{Image, State};
@@ -110,7 +110,7 @@ impl Disk {
     /// - A file has the length of its last sync, the present one, or one in between.
     /// - Each sector of 512 bytes has the bytes of the last sync, or the present ones. A new sector
     ///   may have zeros.
-    pub fn lose_power(&self, random: &mut impl Rng) {
+    pub fn lose_power(&self, random: &mut impl RngExt) {
         self.replace(|limit| random.random_range(0..=limit));
     }
 

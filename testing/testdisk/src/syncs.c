@@ -25,21 +25,21 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static int state = -1;
 static long syncs;
 
-static void check(int is_ok, const char *what) {
+static void check(bool is_ok, const char *what) {
     if (is_ok) return;
     perror(what);
     abort();
 }
 
-/* Reads a file with which the test controls the syncs. Returns 0 if there is none. */
-static int read_order(const char *name, char text[static 256]) {
+/* Reads a file with which the test controls the syncs. Returns false if there is none. */
+static bool read_order(const char *name, char text[static 256]) {
     int file = openat(state, name, O_RDONLY | O_CLOEXEC);
-    if (file < 0) return 0;
+    if (file < 0) return false;
     ssize_t length = read(file, text, 255);
     check(length >= 0, name);
     text[length] = 0;
     close(file);
-    return 1;
+    return true;
 }
 
 static int create(const char *name) {
@@ -48,29 +48,29 @@ static int create(const char *name) {
     return file;
 }
 
-/* Gives a file its second name. Returns 0 if it has been deleted. */
-static int keep(int dir, const char *name, struct stat *found) {
+/* Gives a file its second name. Returns false if it has been deleted. */
+static bool keep(int dir, const char *name, struct stat *found) {
     char inode[32];
     unlinkat(state, "link", 0);
     if (linkat(dir, name, state, "link", AT_SYMLINK_FOLLOW) != 0) {
         check(errno == ENOENT, name);
-        return 0;
+        return false;
     }
     check(fstatat(state, "link", found, 0) == 0, name);
     snprintf(inode, sizeof inode, "%lu", (unsigned long)found->st_ino);
     check(renameat(state, "link", state, inode) == 0, name);
-    return 1;
+    return true;
 }
 
 static void copy_names(const char *path, int copy) {
     DIR *dir = opendir(path);
-    check(dir != NULL, path);
-    for (struct dirent *entry; (entry = readdir(dir)) != NULL;) {
+    check(dir != nullptr, path);
+    for (struct dirent *entry; (entry = readdir(dir)) != nullptr;) {
         struct stat found;
         const char *name = entry->d_name;
         if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) continue;
         if (fstatat(dirfd(dir), name, &found, 0) != 0) continue;
-        int is_dir = S_ISDIR(found.st_mode);
+        bool is_dir = S_ISDIR(found.st_mode);
         if (!is_dir && !keep(dirfd(dir), name, &found)) continue;
         check(dprintf(copy, "%c %lu %s\n", is_dir ? 'd' : 'f', (unsigned long)found.st_ino, name) > 0, name);
     }
@@ -100,10 +100,10 @@ static void make_durable(const char *path) {
 }
 
 static int sync_file(int file, long call) {
-    char link[64], path[PATH_MAX] = {0}, order[256];
+    char link[64], path[PATH_MAX] = {}, order[256];
     const char *root = getenv("TESTDISK_ROOT"), *states = getenv("TESTDISK_STATE");
     snprintf(link, sizeof link, "/proc/self/fd/%d", file);
-    int is_watched = root && states && readlink(link, path, sizeof path - 1) > 0 && strncmp(path, root, strlen(root)) == 0;
+    bool is_watched = root && states && readlink(link, path, sizeof path - 1) > 0 && strncmp(path, root, strlen(root)) == 0;
     if (!is_watched) return (int)syscall(call, file);
     pthread_mutex_lock(&lock);
     if (state < 0) state = open(states, O_DIRECTORY | O_CLOEXEC);
@@ -113,7 +113,7 @@ static int sync_file(int file, long call) {
         usleep(10000);
     }
     if (read_order("die", order) && ++syncs == atol(order)) raise(SIGKILL);
-    int fails = read_order("fail", order) && strstr(path + strlen(root), order) != NULL;
+    bool fails = read_order("fail", order) && strstr(path + strlen(root), order) != nullptr;
     if (!fails) make_durable(link);
     pthread_mutex_unlock(&lock);
     if (fails) errno = EIO;

@@ -8,7 +8,7 @@ use binlog_catalog::{Row, TimeKind, Value};
 use binlog_types::SchemaVersion;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::Error;

@@ -12,7 +12,7 @@ use binlog_storage::Store;
 use binlog_types::{CommitTs, Range};
 use prost::Message as _;
 use rand::rngs::SmallRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use rocksdb::{BlockBasedOptions, BottommostLevelCompaction, CompactOptions, DB, Options};
 
 use crate::load::{commit, prewrite};

@@ -10,7 +10,7 @@ use binlog_catalog::{Table, Value};
 use binlog_proto::binlog::{Binlog, BinlogType};
 use bytes::Bytes;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 

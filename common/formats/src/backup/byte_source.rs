@@ -75,7 +75,7 @@ pub(crate) fn check_sha256(location: &Location, expected: &str) -> Result<(), Er
             length => digest.update(buffer.get(..length).unwrap_or_default()),
         }
     }
-    if format!("{:x}", digest.finalize()).eq_ignore_ascii_case(expected) {
+    if hex::encode(digest.finalize()).eq_ignore_ascii_case(expected) {
         return Ok(());
     }
     let why = "its SHA-256 is not that of checksums.json: the file was changed or damaged after \

@@ -143,7 +143,7 @@ impl Fingerprints {
 }
 
 fn sha(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    hex::encode(Sha256::digest(bytes))
 }
 
 /// Writes SQL that hashes the expressions in `values`. Returns `None` if there are none.

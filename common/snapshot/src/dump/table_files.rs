@@ -49,7 +49,7 @@ impl FileChecksum {
         FileChecksum {
             name,
             bytes: content.len() as u64,
-            sha256: format!("{:x}", Sha256::digest(content)),
+            sha256: hex::encode(Sha256::digest(content)),
         }
     }
 }
@@ -166,7 +166,7 @@ impl TableFiles {
         self.table.files.push(FileChecksum {
             name,
             bytes,
-            sha256: format!("{:x}", digest.finalize()),
+            sha256: hex::encode(digest.finalize()),
         });
         Ok(())
     }

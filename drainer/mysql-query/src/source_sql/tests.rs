@@ -5,7 +5,7 @@ mod grammar;
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use regex::Regex;
 
 use self::grammar::Generated;

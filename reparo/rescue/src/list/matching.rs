@@ -127,6 +127,6 @@ fn with_choice(run: Run) -> Run {
     for record in &run.records {
         digest.update(format!("{}-{} ", record.commit_ts, record.start_ts));
     }
-    let digest = format!("{:x}", digest.finalize());
+    let digest = hex::encode(digest.finalize());
     Run { choice: Some(format!("-whole-{digest:.8}")), ..run }
 }

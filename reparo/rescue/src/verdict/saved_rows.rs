@@ -113,9 +113,9 @@ impl SavedRows {
         };
         let images = [&target.original, &target.damaged, &target.now];
         format!(
-            "({}, '{:x}', '{}', {}, {}, {}, {}),",
+            "({}, '{}', '{}', {}, {}, {}, {}),",
             self.first,
-            Sha256::digest(name),
+            hex::encode(Sha256::digest(name)),
             self.state,
             literal::text(&QualifiedName::of(&target.table).to_string()),
             target.copies,

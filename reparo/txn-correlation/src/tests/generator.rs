@@ -4,7 +4,7 @@
 use binlog_types::RecordId;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::world::Write::{Delete, Insert, Set};
 use super::world::{

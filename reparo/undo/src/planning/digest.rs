@@ -67,7 +67,7 @@ impl PlanDigest {
             PlanVersion::Rows => "2:",
             PlanVersion::Units => "3:",
         };
-        format!("{prefix}{:x}", self.hasher.finalize())[..LENGTH].to_owned()
+        format!("{prefix}{}", hex::encode(self.hasher.finalize()))[..LENGTH].to_owned()
     }
 }
 

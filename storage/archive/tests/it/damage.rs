@@ -7,7 +7,7 @@ use binlog_archive::{Error, History};
 use binlog_testdisk::{bits, flip_bit, rounds, seed};
 use binlog_types::{CommitTs, Range};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::pump::{ALL, Pump, hour, read};
 

@@ -5,7 +5,7 @@ use binlog_testkit::S3Fault;
 use binlog_types::{CommitTs, GapReason, Range};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::pump::{ALL, Pump, hour, read};
 

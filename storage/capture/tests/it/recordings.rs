@@ -9,7 +9,7 @@ use binlog_testkit::change_feed::{
 use binlog_types::{CommitTs, RecordId, StartTs};
 use bytes::Bytes;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::support::{Transactions, limit, take};
 use crate::with_seeds;

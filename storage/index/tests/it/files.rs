@@ -11,7 +11,7 @@ use binlog_index::{
 use binlog_types::{CommitTs, Range};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::random_log::{RandomLog, seed};
 use crate::reader::{Received, key_of, read};

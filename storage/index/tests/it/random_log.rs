@@ -17,7 +17,7 @@ use binlog_types::{ClusterId, CommitTs, NodeId, SchemaVersion, StartTs, SystemCl
 use prost::Message as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use tempfile::TempDir;
 
 const START_MILLIS: u64 = 1_700_000_000_000;

@@ -5,7 +5,7 @@ use binlog_index::{RowKey, Selection};
 use binlog_types::{CommitTs, Range, RecordId};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::random_log::{RandomLog, seed};
 use crate::reader::{is_of_row, key_of, read};

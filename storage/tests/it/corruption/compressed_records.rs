@@ -6,7 +6,7 @@ use binlog_storage::{Error, Options, Store, Tuning};
 use binlog_types::CommitTs;
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use super::{corrupt_value, edit, fragment_key};
 use crate::support::*;

@@ -7,7 +7,7 @@ use binlog_storage::{Error, Store};
 use binlog_testdisk::{bits, flip_bit, rounds, seed};
 use binlog_types::{CommitTs, SchemaVersion};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use super::{entry_offsets, newest};

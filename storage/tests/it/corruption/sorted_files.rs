@@ -7,7 +7,7 @@ use binlog_storage::{Error, ImportedRecords, Store, Tuning};
 use binlog_testdisk::{bits, flip_bit};
 use binlog_types::Range;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use super::{commits, edit, entry_offsets, fragment_key, newest, store_with};

@@ -30,7 +30,7 @@ fn verify_continues_after_a_corrupt_block() {
     let body = |n: u64| {
         let mut random = <rand::rngs::StdRng as rand::SeedableRng>::seed_from_u64(n);
         let mut bytes = vec![0; 900];
-        rand::RngCore::fill_bytes(&mut random, &mut bytes);
+        rand::Rng::fill_bytes(&mut random, &mut bytes);
         bytes.into()
     };
     for n in 0..400 {

@@ -3,7 +3,7 @@
 //! `shop.items` and `shop.tags` are selected. The table `shop.vault`, the view `shop.peek` and the
 //! database `closed` are not. The unit tests of `binlog-mysql-query` include this file, too.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom as _;
 
 /// `{name}` in a choice stands for the rule of that name.
@@ -147,13 +147,13 @@ pub(super) struct Generated {
 }
 
 impl Generated {
-    pub(super) fn new(rng: &mut impl Rng) -> Self {
+    pub(super) fn new(rng: &mut impl RngExt) -> Self {
         let mut generated = Generated::default();
         generated.expand("{statement}", 5, rng);
         generated
     }
 
-    fn expand(&mut self, template: &str, depth: u32, rng: &mut impl Rng) {
+    fn expand(&mut self, template: &str, depth: u32, rng: &mut impl RngExt) {
         for (index, part) in template.split(['{', '}']).enumerate() {
             if index % 2 == 0 {
                 self.sql += part;

@@ -2,7 +2,7 @@
 
 use binlog_catalog::encode::{Mutation, delete_row, insert_row, update_row};
 use binlog_catalog::{Index, Row, Table};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
 use super::tables::LiveTable;

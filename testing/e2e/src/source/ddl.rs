@@ -3,7 +3,7 @@
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Database, Row, Table, Value, tp};
 use binlog_types::{SchemaVersion, TableId, Zone};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
 use super::tables::{LiveTable, added_column, random_index, random_table};

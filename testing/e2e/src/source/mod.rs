@@ -38,7 +38,7 @@ use binlog_catalog::{Database, Index};
 use binlog_testkit::DatabaseContents;
 use binlog_types::{SchemaVersion, TableId};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use binlog_writer::{BinlogWriter, CommitTsChoice};
 use job::Job;

@@ -7,7 +7,7 @@ use binlog_catalog::{
 };
 use binlog_testkit::TableContents;
 use binlog_types::{SchemaVersion, TableId};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
 use super::values;

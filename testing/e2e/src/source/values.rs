@@ -2,7 +2,7 @@
 
 use binlog_catalog::codec::PackedTime;
 use binlog_catalog::{Column, ColumnType, Row, Table, TimeKind, Value, tp};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 

@@ -14,7 +14,7 @@ use binlog_testkit::{FakeCluster, Mariadb, SqlServer, wait_until};
 use binlog_types::{SystemClock, Ts};
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use tokio::runtime::Runtime;
 
 use crate::disks::Disks;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::part::Part::{self, *};
 use crate::part::{DATABASES, ON_SIMULATED_DISK, ON_SMALL_DISK, PUMPS};

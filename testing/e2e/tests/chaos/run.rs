@@ -13,7 +13,7 @@ use anyhow::{Context as _, anyhow, ensure};
 use binlog_e2e::Source;
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::checks::{self, POLL_INTERVAL, STALL_TIMEOUT, Truth};
 use crate::cluster::Cluster;

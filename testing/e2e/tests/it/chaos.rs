@@ -19,7 +19,7 @@ use binlog_testkit::{
 use binlog_workload::{Limit, Options, RowHasher, TableDigest, Workload};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use tempfile::TempDir;
 
 use crate::sqlite;

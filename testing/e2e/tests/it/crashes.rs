@@ -7,7 +7,7 @@ use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_testkit::{Comparison, Mariadb, Replayer, assert_same, fixtures, wait_until};
 use prost::Message as _;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::support::{dump, last_commit_ts, schemas};
 

@@ -14,7 +14,7 @@ use binlog_testkit::{
 };
 use binlog_types::Ts;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::kills::interrupt;
 use crate::support::{clear, dump, output_of, schemas};

@@ -16,7 +16,7 @@ use binlog_catalog::{ColumnType, Row, Table, TableBuilder, Value};
 use binlog_e2e::{Source, checkpoint, program};
 use binlog_testkit::{Comparison, Mariadb, Process, SqlServer, assert_same, free_port};
 use rand::rngs::SmallRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use crate::chaos::seed;
 use crate::support::{output_of, start_drainer, start_pumps_with};

@@ -13,7 +13,7 @@ use binlog_e2e::{Source, program};
 use binlog_testkit::{Comparison, DatabaseContents, Mariadb, assert_same};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::kills::{MAX_ATTEMPTS, is_restoring, is_restoring_file, kill_when};
 use crate::sqlite;

@@ -13,7 +13,7 @@ use binlog_testkit::{
     free_port, wait_until,
 };
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
 
 use crate::change_feed::LIMIT;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use binlog_e2e::System;
 use binlog_testkit::{Comparison, Mariadb, Replayer, SqlServer, assert_same, fixtures, wait_until};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::kills::interrupt;
 use crate::support::{Reparo, clear, dump, last_commit_ts, last_restore, schemas};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use binlog_e2e::{System, program};
 use binlog_testkit::{Comparison, Mariadb, Replayer, SqlServer, assert_same, fixtures};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::kills::{MAX_ATTEMPTS, interrupt, interrupt_restore_into_file, is_restoring, kill_when};
 use crate::sqlite;

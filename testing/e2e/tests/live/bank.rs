@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use binlog_testkit::{SqlClient, TidbPart, wait_until};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use sqlx::AssertSqlSafe;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use binlog_testkit::{SqlClient, TidbVersion};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use sqlx::AssertSqlSafe;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use binlog_types::{CommitTs, Range, RecordId, StartTs};
 use bytes::Bytes;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::scheduler::Scheduler;
 

@@ -10,7 +10,7 @@ mod tikv;
 use std::time::Duration;
 
 use binlog_server::internals::HOPELESS_AFTER;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use self::pump::Pump;
 use self::tidb::Tidb;

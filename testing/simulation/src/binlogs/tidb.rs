@@ -10,7 +10,7 @@ use std::time::Duration;
 use binlog_storage::{Commit, Prewrite, Write};
 use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs};
 use bytes::Bytes;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _, SliceRandom as _};
 
 use super::tikv::Tikv;

@@ -9,7 +9,7 @@ pub(crate) mod tikv;
 use std::time::Duration;
 
 use binlog_types::{CommitTs, RecordId, StartTs};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use self::cluster::Cluster;
 use self::replica::Replica;

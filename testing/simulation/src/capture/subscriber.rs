@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use binlog_capture::{Action, ChangeFeed, KeyRange, MemoryLimit};
 use binlog_types::CommitTs;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
 use super::tikv::feed::Feed;

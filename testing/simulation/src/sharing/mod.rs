@@ -14,7 +14,7 @@ mod tidb;
 use std::time::Duration;
 
 use binlog_types::CommitTs;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IteratorRandom as _;
 
 use self::reader::Reader;

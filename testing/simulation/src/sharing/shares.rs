@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::TableList;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_types::CommitTs;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 
 use super::pump::Pump;

@@ -8,7 +8,7 @@ use binlog_catalog::meta::{self, JOB_TABLE_ID, JobSpec, job_type};
 use binlog_catalog::{ColumnType, Database, Table, TableBuilder};
 use binlog_cluster::SchemaSnapshot;
 use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs, TableId};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 

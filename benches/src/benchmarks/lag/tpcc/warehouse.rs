@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use anyhow::Result;
 use bytes::Bytes;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::rows::{Rows, Stored};
 

@@ -7,7 +7,7 @@ use binlog_formats::files::{Archive, Error, Writer};
 use binlog_testdisk::{bits, flip_bit, rounds, seed};
 use binlog_types::CommitTs;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::files::writer::{options, paths, text};
 use crate::files::{all, ddl, file};

@@ -12,7 +12,7 @@ use binlog_sql_client::{Destination, MySqlDestination, Session};
 use binlog_testkit::Mariadb;
 use binlog_types::{JobId, SchemaVersion, StartTs};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::restore::range_start::RangeStart;

@@ -11,7 +11,7 @@ use binlog_catalog::{ColumnType, TableBuilder};
 use binlog_e2e::Source;
 use binlog_testkit::{Comparison, KafkaBroker, Mariadb, Process, assert_same};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::setup::{Destination, TIMEOUT, Topic};
 use crate::chaos::{duration, seed};

@@ -10,8 +10,8 @@
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
     int result = syscall(SYS_clock_gettime, clock, time);
-    const char *link = clock == CLOCK_REALTIME ? getenv("WALL_CLOCK") : NULL;
-    char days[16] = {0};
+    const char *link = clock == CLOCK_REALTIME ? getenv("WALL_CLOCK") : nullptr;
+    char days[16] = {};
     if (result == 0 && link && readlink(link, days, sizeof days - 1) > 0) {
         time->tv_sec += atol(days) * 86400;
     }

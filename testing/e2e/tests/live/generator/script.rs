@@ -2,7 +2,7 @@
 //! statements.
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::moves;
 use super::spelling::{column_of, in_any_case};

@@ -1,6 +1,6 @@
 //! The ways in which a statement can write a name. TiDB ignores the case of all letters.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 use super::table::{Name, quoted};

@@ -4,7 +4,7 @@
 use anyhow::Result;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::table::{INTEGER_KEYS, KEY_TEXTS, PARTITIONINGS, TEXT_KEYS, pick};
 use crate::site::Mode;

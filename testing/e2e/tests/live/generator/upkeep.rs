@@ -2,7 +2,7 @@
 //! what happens to them in the source, in the destination and in the drainer's settings.
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::table::{Column, Name, Table, pick};
 use crate::upkeep_oracle::steps::DATABASE;

@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{SqlClient, wait_until};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
 use crate::site::PATIENCE;

@@ -7,7 +7,7 @@ use anyhow::Result;
 use binlog_testkit::SqlClient;
 use rand::rngs::SmallRng;
 use rand::seq::IteratorRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use sqlx::mysql::MySqlQueryResult;
 use sqlx::{AssertSqlSafe, MySqlConnection};
 

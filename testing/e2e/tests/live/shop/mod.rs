@@ -26,7 +26,7 @@ use anyhow::{Context as _, Result, ensure};
 use binlog_testkit::{SqlClient, TidbPrograms};
 use binlog_types::Ts;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use self::accidents::KINDS;
 use self::application::Application;

@@ -7,7 +7,7 @@ use binlog_proto::cdcpb::event::LogType;
 use binlog_proto::cdcpb::{Congested, Error, ResolvedTs};
 use binlog_proto::errorpb::{EpochNotMatch, NotLeader, RegionNotFound, ServerIsBusy};
 use binlog_proto::metapb::Peer;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom as _;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use binlog_capture::{Images, KeyRange};
 use binlog_proto::cdcpb::event::{LogType, row::OpType};
 use binlog_types::{CommitTs, RecordId, StartTs, Ts};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 
