@@ -12,7 +12,8 @@ const OVERSIZE_BYTES: usize = 8 << 20;
 
 /// Makes jemalloc keep freed pages for a few seconds, except the pages of very large allocations.
 pub fn keep_freed_pages() {
-    // An oversize arena that is created before the threads still frees large requests immediately.
+    // Create the oversize arena before the background threads start, so that it keeps returning
+    // very large allocations to the kernel immediately.
     drop(black_box(Vec::<u8>::with_capacity(OVERSIZE_BYTES)));
     if let Err(error) = tikv_jemalloc_ctl::background_thread::write(true) {
         tracing::warn!(%error, "cannot start the allocator's threads; writes need more CPU");

@@ -1,5 +1,8 @@
 //! Wraps TiDB-specific clauses in `/*T! … */` comments, as TiDB did for its binlogs, so that MySQL
 //! ignores them.
+//!
+//! The text of a DDL job has no such comments. They are added wherever that text becomes the DDL of
+//! the stream: in the recorder of a capturing pump, and in the interpreter.
 
 use crate::cursor::Cursor;
 use crate::ddl::kind::{Object, Verb};

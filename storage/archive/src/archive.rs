@@ -1,4 +1,7 @@
 //! Finds and opens archives without their pumps.
+//!
+//! An archive is a pump's copy of its binlogs in object storage. reparo reads it directly, so that
+//! a restore works even if the pump is gone.
 
 use std::path::Path;
 use std::sync::Arc;

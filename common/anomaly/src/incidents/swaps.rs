@@ -1,4 +1,7 @@
 //! Finds the tables that were swapped for a copy that was missing their latest changes.
+//!
+//! An online schema change copies a table, and then renames the copy into its place. Writes to the
+//! old table after the last write to the copy may be lost in that swap.
 
 use std::collections::HashMap;
 
@@ -26,7 +29,8 @@ pub(super) struct Swaps {
     earlier_writes: HashMap<QualifiedName, RecordId>,
     /// Keyed by the name that the table vacated.
     retired: HashMap<QualifiedName, Retired>,
-    /// The times of all swaps.
+    /// For each swap, stale or not, a range with only the commit_ts at which the old table vacated
+    /// its name. The transactions around it must be read in full, not just counted.
     pub(super) times: Vec<Range>,
     pub(super) stale: Vec<StaleSwap>,
 }
@@ -73,7 +77,7 @@ impl Swaps {
         renames.into_iter().for_each(|rename| self.take_name(rename));
     }
 
-    /// Returns the last write of the table.
+    /// Records that a RENAME or a DROP vacates the table's name. Returns the table's last write.
     fn retire(&mut self, table: &TableRef, ddl: &Ddl) -> Option<RecordId> {
         let name = QualifiedName::of(table);
         let last_write = self.last_writes.remove(&name);
@@ -82,6 +86,8 @@ impl Swaps {
         last_write.or(earlier_write)
     }
 
+    /// Gives the renamed table its new name. If another table has vacated that name, this is a
+    /// swap.
     fn take_name(&mut self, Rename { from, to, last_write }: Rename) {
         self.earlier_writes.extend(last_write.map(|record| (to.clone(), record)));
         let Some(old) = self.retired.remove(&to) else { return };

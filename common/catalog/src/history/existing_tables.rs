@@ -1,4 +1,7 @@
 //! Lists the tables of the newest schema.
+//!
+//! The console's health checks use these lists: all tables if the pumps capture only some, and
+//! otherwise the tables with a TTL.
 
 use super::SchemaHistory;
 use super::ttl::has_ttl;
@@ -31,6 +34,7 @@ impl SchemaHistory {
                 .value
                 .as_ref()
                 .filter(|table| table.kind == TableKind::Table && is_wanted(table))?;
+            // A `parent_id` of 0 means unknown, so use the last known database.
             let parent = versions.values().map(|version| version.parent_id).rfind(|id| *id != 0)?;
             let database = self.databases.get(&parent)?.values().next_back()?.value.as_ref()?;
             Some((database.name.clone(), table.name.to_string()))

@@ -1,4 +1,5 @@
-//! The payload of a record, as pieces in memory and in a temporary file.
+//! The payload of a record, as a queue of pieces in memory and in a temporary file, so that a large
+//! captured transaction need not fit in memory.
 
 use std::collections::VecDeque;
 use std::io::{self, Read as _};
