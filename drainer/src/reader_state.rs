@@ -196,7 +196,8 @@ impl ReaderStateFile {
         })
     }
 
-    /// The value of [`binlog_pump_client::StreamOptions::trims_after`].
+    /// The commit_ts after which unselected tables are removed from a large transaction before its
+    /// rows are numbered. See [`binlog_pump_client::StreamOptions::trims_after`].
     pub(crate) fn trims_after(&self) -> CommitTs {
         self.content.lock().trims_after.map_or(CommitTs::MAX, CommitTs::new)
     }

@@ -43,7 +43,7 @@ impl Survey {
         }
         let mut coverage = coverage;
         while let Some(message) = reader.next_message()? {
-            // A message without details was written by a Go drainer.
+            // A message without our extension fields was written by a Go drainer.
             if !message.has_details() {
                 coverage = None;
             }

@@ -305,6 +305,7 @@ impl CheckedRange {
     #[doc(hidden)]
     pub fn number_selected_rows(&mut self) {
         if let RangeFeed::Pumps(pumps) = &mut self.feed {
+            // Remove the unselected tables from every such transaction, whatever its commit_ts.
             pumps.trims_after = CommitTs::ZERO;
         }
     }

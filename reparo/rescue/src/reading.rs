@@ -169,9 +169,9 @@ fn tables_of(all: &[Plan], positions: &[usize]) -> Names {
     positions.iter().flat_map(|at| &all[*at].tables).map(QualifiedName::folded).collect()
 }
 
-/// The plans whose mistakes or writes may be interleaved with those of the own plans. All other
-/// plans ended earlier or affect other databases. Table names are not compared, because they may
-/// have changed.
+/// The plans whose mistakes or writes may be interleaved with those of this command's plans. All
+/// other plans ended earlier or affect other databases. Table names are not compared, because they
+/// may have changed.
 fn related_plans(all: &[Plan], own: &[usize], inputs: &Inputs) -> Vec<usize> {
     let mut related = own.to_vec();
     loop {

@@ -1,4 +1,7 @@
 //! The settings of `reparo rescue`.
+//!
+//! A *group* is a set of transactions within one period that modify the same tables and columns in
+//! the same way. The user's *answers* say which groups are part of the mistake.
 
 use std::collections::BTreeSet;
 
@@ -72,7 +75,8 @@ pub struct RescueSettings {
     pub shown_groups: Option<usize>,
     /// Whether to show every group and every step.
     pub is_verbose: bool,
-    /// The digest of the findings that the user has checked, and accepts.
+    /// `-dismiss`: closes the incident even though the final verdict has findings (`NOT UNDONE`
+    /// lines). The value is the digest that the verdict prints, and covers only those findings.
     pub dismissed: Option<String>,
     /// `-also`, `-except` and `-as-of`.
     pub answers: GroupAnswers,

@@ -1,4 +1,8 @@
 //! A row's current state, its target state, and whatever prevents it from reaching that state.
+//!
+//! A rescue [`Plan`](crate::Plan) labels some changes as *mistakes*. All other changes are *kept*.
+//! The *target* is the state that the row would have without the mistakes. A *side table* stages
+//! the old rows during the undo of a DDL.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -30,7 +34,7 @@ pub struct Target {
     pub copies: u64,
     /// How the row gets from `now` to `wanted`.
     pub fate: Fate,
-    /// Why `wanted` still has a mistake of an own plan.
+    /// Why `wanted` still has a mistake of one of this command's plans.
     pub conflict: Option<Conflict>,
     /// Why a row that a mistake has deleted would be gone anyway.
     pub removal: Option<Removal>,
@@ -50,13 +54,15 @@ pub struct Target {
     pub stale_columns: Vec<String>,
     /// A referential action has changed `wanted`.
     pub follows_parent: bool,
-    /// A load inserted the row, and the old table did not contain it.
+    /// The row exists only because the table was mistakenly dropped and reloaded, for example from
+    /// a dump. The dropped table did not contain it.
     pub is_only_loaded: bool,
     /// One of its mistakes is among [`Plan::inferred`](crate::Plan::inferred).
     pub is_inferred: bool,
-    /// Rows with a common link may be the halves of an update.
+    /// Rows with a common link may be the halves of an update: a delete of the old row and an
+    /// insert of the new one.
     pub links: Vec<Link>,
-    /// The plans with labels in the row.
+    /// The plans that label a change of this row as a mistake.
     pub plans: PlanSet,
     pub(crate) past: Past,
 }

@@ -12,7 +12,8 @@ use crate::labels::{LabelledChanges, Remarks};
 use crate::target::Target;
 use crate::{constraints, labels, replay};
 
-/// The targets of the own plans' rows, and of other plans' rows that were blocked only by these.
+/// The targets of the rows of this command's plans, and of other plans' rows that were blocked only
+/// by these.
 #[derive(Debug)]
 pub struct Targets {
     /// Table-level findings.

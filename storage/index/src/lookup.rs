@@ -109,7 +109,7 @@ impl Lookups {
         !self.started.is_empty()
     }
 
-    /// Whether a block may have one of the wanted transactions.
+    /// Whether a block may have a transaction that is looked up by commit_ts or start_ts.
     pub(crate) fn may_have_transaction(
         &self,
         block: &BlockEntry,

@@ -9,7 +9,8 @@ use crate::file_list::overlaps_any;
 use crate::format::TableEntry;
 use crate::key_hash::hash_key;
 
-/// Identifies a row by its key.
+/// Identifies a row by its key. With reserved column names, it instead encodes a
+/// [`Lookup`](crate::Lookup) of transactions or of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RowKey {
     /// The names of the columns. If empty, `values` refers to the table's key columns, in key
@@ -127,9 +128,11 @@ impl Selection {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SelectedRows {
     None,
-    /// No rows, but the table has a selected name at another time.
+    /// No rows, because counts are reported under the name at the time of the change, and the table
+    /// has a selected name only at another time. Used only when counting.
     UnderOtherName,
-    /// The rows whose keys have these hashes, and the rows of the wanted transactions.
+    /// The rows whose keys have these hashes, and all rows of the transactions that a
+    /// [`Lookup`](crate::Lookup) selects.
     Keys(Vec<u64>),
     All,
 }

@@ -1,4 +1,6 @@
 //! Groups DDLs that closely follow each other into *migrations*, and retains the harmful ones.
+//!
+//! A *load* is the series of INSERTs that refills a dropped table, as when a dump is replayed.
 
 use std::collections::{HashMap, HashSet};
 

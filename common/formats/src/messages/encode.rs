@@ -13,7 +13,7 @@ use crate::messages::message::{
 };
 use crate::messages::{table, value};
 
-/// Encodes events as messages with details, for the relay log.
+/// Encodes events as messages with our extension fields (*details*), for the relay log.
 #[derive(Debug)]
 pub struct Encoder {
     zone: TimeZone,

@@ -1,4 +1,5 @@
-//! Builds Kafka messages, without details and byte for byte as the Go implementation does.
+//! Builds Kafka messages, byte for byte as the Go implementation does. They omit the extension
+//! fields (*details*) of our relay log.
 //!
 //! Consumers drop a message whose commit_ts is not greater than that of the previous message. All
 //! chunks of a transaction, and all transactions with the same commit_ts, are therefore merged into

@@ -26,7 +26,7 @@ pub(crate) fn encode(table: &TableRef) -> message::Table {
     message::Table { definition: Some(definition.into()), ..encode_plain(table) }
 }
 
-/// Like [`encode`], without details.
+/// Like [`encode`], without our extension fields.
 pub(crate) fn encode_plain(table: &TableRef) -> message::Table {
     let column_info = |column: &Column| ColumnInfo {
         name: column.name.clone(),

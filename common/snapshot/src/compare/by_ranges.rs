@@ -31,7 +31,7 @@ pub struct RangeComparison {
     cursor: Cursor,
 }
 
-/// A walk through a table or a partition on one side.
+/// A paged scan of a table or a partition on one side, and the method of reading the other side.
 struct Pass {
     walk: Walk,
     other_half: OtherHalf,
@@ -151,7 +151,8 @@ impl RangeComparison {
 }
 
 /// Lists the walks of the source, and then the walks of the replica. If both sides have the same
-/// order, one pass over both comes first, and the others run only if it gives up.
+/// order, one pass over both comes first, and the others run only if it is abandoned, because the
+/// replica has far more data in a range than the source. They then begin at that range.
 async fn plan_passes(
     TablePair { source, target }: &TablePair,
     columns: &[usize],

@@ -60,8 +60,8 @@ fn changed_columns(incident: &Incident) -> Vec<String> {
     names
 }
 
-/// Whether `-new-ids` is allowed for a table. It is not after a load, because a loaded row with the
-/// same ID is the same row, or if restored children need the old IDs.
+/// Whether `-new-ids` is allowed for a table. It is not after a mistaken reload of the table,
+/// because a loaded row with the same ID is the same row, or if restored children need the old IDs.
 pub(crate) fn may_give_new_ids(incidents: &[Incident], name: &str) -> bool {
     let has_name = |table: &TableRef| QualifiedName::of(table).to_string().is_same_name(name);
     let ddls = || incidents.iter().flat_map(|incident| &incident.ddls);

@@ -50,7 +50,7 @@ pub(crate) struct Tally {
     /// The rows to write that an answer has unblocked, and how many of them have counters.
     pub(crate) answered: u64,
     pub(crate) with_counters: u64,
-    /// The plans with labels in any of the rows.
+    /// The plans that label a change of any of the rows as a mistake.
     pub(crate) shared: PlanSet,
     pub(crate) left: u64,
     /// The rows in `left` that no answer about a column would unblock.

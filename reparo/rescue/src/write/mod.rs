@@ -172,8 +172,8 @@ impl Writer<'_> {
         self.own.iter().for_each(|at| self.plans.all[*at].dismissed.clone_from(&digest));
     }
 
-    /// Sets the end time of the own plans and of all open answers to now. Returns the plans that
-    /// had open answers.
+    /// Sets the end time of this command's plans and of all open answers to now. Returns the plans
+    /// that had open answers.
     async fn close_answers(&mut self) -> Result<Vec<usize>> {
         let now = Some(self.cluster.now().await?);
         self.own.iter().for_each(|at| self.plans.all[*at].ended_at = now);

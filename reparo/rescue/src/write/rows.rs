@@ -53,7 +53,7 @@ pub(super) struct Rows {
 }
 
 impl Writer<'_> {
-    /// Stores the own plans. They become active the first time that they are stored.
+    /// Stores this command's plans. They become active the first time that they are stored.
     pub(super) async fn save(&mut self, is_complete: bool) -> Result<()> {
         self.own.iter().for_each(|at| self.plans.all[*at].is_complete = is_complete);
         let state = |plan: &Plan| match self.request.plans.iter().any(|named| named.id == plan.id) {
@@ -194,7 +194,7 @@ impl Writer<'_> {
         Ok(reading)
     }
 
-    /// Records a run in the own plans. This must happen before the run changes any row.
+    /// Records a run in this command's plans. This must happen before the run changes any row.
     async fn add_run(&mut self, id: &str, targets: &Targets, tally: &Tally) -> Result<()> {
         let run = Run {
             id: id.to_owned(),
@@ -268,7 +268,7 @@ impl Writer<'_> {
     }
 }
 
-/// The source that contains all mistakes of the own plans.
+/// The source that contains all mistakes of this command's plans.
 pub(crate) async fn source_for(cluster: &Cluster, plans: &Plans, own: &[usize]) -> Result<Source> {
     if own.iter().any(|at| plans.all[*at].needs_capture) {
         return ttl::source_of_deletes(cluster).await;

@@ -18,7 +18,8 @@ pub(super) struct Blocker {
 /// All sets and maps are indexed by the sequence number of the target.
 #[derive(Debug, Default)]
 pub(super) struct Graph {
-    /// The rows that an own plan labels. `decide` adds the rows that were blocked by them.
+    /// The rows that one of this command's plans labels. `decide` adds the rows that were blocked
+    /// by them.
     pub(super) own: FixedBitSet,
     /// The rows that differ from their targets.
     pub(super) changing: FixedBitSet,

@@ -23,7 +23,7 @@ pub(crate) struct Lineage {
     pub(crate) versions: Vec<Version>,
     /// The most recent name of each column.
     column_names: Vec<String>,
-    /// The version at the first change that an own plan labels.
+    /// The version at the first change that one of this command's plans labels.
     first_own: Option<usize>,
     /// The position of the last change that any plan labels.
     last_label: Option<u64>,

@@ -52,7 +52,8 @@ pub struct History {
     ddl_undos: HashMap<String, u64>,
     /// The layouts of each lineage.
     layouts_of: HashMap<usize, Vec<usize>>,
-    /// For each table, the first suspect-table flag that affects a write of an own plan.
+    /// For each table, the first suspect-table flag that affects a write of one of this command's
+    /// plans.
     pub(crate) uncertain_writes: BTreeMap<String, Doubt>,
     own_writes: UncertainTables,
     sieve: Sieve,
@@ -148,7 +149,7 @@ impl History {
         }
     }
 
-    /// A transaction of an own plan that has not appeared in the history.
+    /// A transaction of one of this command's plans that has not appeared in the history.
     pub fn missing_transaction(&self) -> Option<RecordId> {
         self.missing.first().copied()
     }

@@ -48,7 +48,7 @@ impl DerivedColumn {
         state.is_stale || state.wrong_since.and_then(next).is_some_and(|at| *at < end)
     }
 
-    /// `is_own` means that an own plan labels the change.
+    /// `is_own` means that one of this command's plans labels the change.
     pub(crate) fn add(&self, state: &mut Staleness, change: &Change, is_own: bool) {
         let Change { before, after, position, .. } = change;
         state.is_stale = self.is_stale(state, *position);
@@ -85,7 +85,8 @@ impl DerivedColumn {
 }
 
 /// Returns the derived columns of each lineage. `replaced` holds the dropped columns in which
-/// mistakes of own plans removed a value, and `own_layouts` the layouts with such mistakes.
+/// mistakes of this command's plans removed a value, and `own_layouts` the layouts with such
+/// mistakes.
 pub(super) fn find(
     lineages: &[Lineage],
     layouts: &[Layout],

@@ -52,7 +52,7 @@ pub struct Remarks {
     pub returns: BTreeMap<QualifiedName, BTreeSet<CommitTs>>,
     /// The tables in which a kept DDL may hide an orphaned row from the foreign key check.
     pub unchecked: BTreeSet<QualifiedName>,
-    /// `-table` and `-where` select no change of an own plan.
+    /// `-table` and `-where` select no change of one of this command's plans.
     pub has_empty_part: bool,
 }
 
@@ -94,10 +94,11 @@ struct Labeller<'a> {
     choices: BTreeMap<usize, Choice>,
     /// The most recent transaction, and the plans that contain it.
     members: (RecordId, PlanSet),
-    /// The layouts with mistakes of own plans, and the position of the first mistaken delete in
-    /// each.
+    /// The layouts with mistakes of this command's plans, and the position of the first mistaken
+    /// delete in each.
     own_layouts: BTreeMap<usize, Option<u64>>,
-    /// The replaced columns in which mistakes of own plans removed a value, each with its lineage.
+    /// The replaced columns in which mistakes of this command's plans removed a value, each with
+    /// its lineage.
     harmed_replacements: BTreeSet<(usize, Replacement)>,
     references: Vec<ActiveReference>,
     shifts: HashSet<(usize, u64)>,

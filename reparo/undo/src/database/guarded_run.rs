@@ -1,5 +1,8 @@
 //! Executes a plan that cannot be resumed. After an interruption, the caller rereads the binlogs
 //! and builds a new plan.
+//!
+//! `reparo rescue` writes its rows this way. A *unit* is a set of rows that are restored together
+//! or not at all.
 
 use std::collections::HashSet;
 use std::sync::Arc;
