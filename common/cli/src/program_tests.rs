@@ -1,4 +1,4 @@
-//! Tests of the command line, which works like the original's.
+//! Tests of the command line, which works like the Go implementation's.
 
 use serde::Deserialize;
 

@@ -237,7 +237,7 @@ pub fn capture_service(pump: &NodeId) -> String {
 mod tests {
     use super::*;
 
-    /// An entry of an original pump, byte for byte.
+    /// An entry of a Go pump, byte for byte.
     const REAL: &str = r#"{"nodeId":"pump0","host":"127.0.0.1:18250","state":"online","isAlive":false,"score":0,"label":null,"maxCommitTS":470641433616318465,"updateTS":470641433747128323}"#;
 
     #[test]

@@ -9,18 +9,18 @@ use std::collections::BTreeSet;
 
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
-/// How often the record of a doubt is repeated among the events of its period. The reader in
+/// How often the record of a suspect flag is repeated among the events of its period. The reader in
 /// `binlog_range` looks further ahead than this.
 const REPEAT_MILLIS: u64 = 10_000;
 
-/// A doubt, and the commit_ts after whose events its record belongs.
+/// A suspect flag, and the commit_ts after whose events its record belongs.
 #[derive(Debug, PartialEq)]
 pub(crate) struct PlacedDoubt {
     pub(crate) commit_ts: CommitTs,
     pub(crate) doubt: Doubt,
 }
 
-/// A doubt whose cause lasts `through` a commit_ts.
+/// A suspect flag whose cause lasts `through` a commit_ts.
 #[derive(Debug)]
 struct Period {
     doubt: Doubt,
@@ -28,13 +28,13 @@ struct Period {
     repeated_at: CommitTs,
 }
 
-/// The doubts that the files do not have yet.
+/// The suspect flags that the files do not have yet.
 #[derive(Debug)]
 pub(crate) struct FileDoubts {
     /// Each has its earliest place.
     waiting: Vec<PlacedDoubt>,
     periods: Vec<Period>,
-    /// The origins of the doubts that are waiting or written.
+    /// The origins of the suspect flags that are waiting or written.
     known: BTreeSet<(CommitTs, DoubtCause)>,
     /// The files take no more records at or below this.
     complete_through: CommitTs,
@@ -60,13 +60,13 @@ impl FileDoubts {
         FileDoubts { after_existing, ..self }
     }
 
-    /// Takes the doubts up to the checkpoint for written by an earlier run.
+    /// Assumes that an earlier run has written the suspect flags up to the checkpoint.
     pub(crate) fn skip_saved(&mut self, saved: &[Doubt]) {
         let written = saved.iter().filter(|doubt| doubt.since <= self.complete_through);
         self.known.extend(written.map(|doubt| (doubt.since, doubt.cause)));
     }
 
-    /// Adds a doubt of the stream. After a crash, it comes again at the same place.
+    /// Adds a suspect flag of the stream. After a crash, it comes again at the same place.
     pub(crate) fn add(&mut self, doubt: Doubt) {
         self.known.insert((doubt.since, doubt.cause));
         self.waiting.push(PlacedDoubt { commit_ts: doubt.since, doubt });
@@ -99,7 +99,7 @@ impl FileDoubts {
         self.periods.push(Period { repeated_at: doubt.since, doubt, through });
     }
 
-    /// Repeats the doubts in whose period the next event lies, if that is due.
+    /// Repeats the suspect flags in whose period the next event lies, if that is due.
     pub(crate) fn repeat_before(&mut self, event: CommitTs) {
         self.periods.retain(|period| event <= period.through);
         for Period { doubt, repeated_at, .. } in &mut self.periods {
@@ -111,8 +111,9 @@ impl FileDoubts {
         }
     }
 
-    /// Removes the doubts up to `complete_through`, in order. `last_written` is the commit_ts of
-    /// the last event in the files. A doubt that comes too late gets the first free place.
+    /// Removes the suspect flags up to `complete_through`, in order. `last_written` is the
+    /// commit_ts of the last event in the files. A flag that comes too late gets the first free
+    /// place.
     pub(crate) fn take_due(
         &mut self,
         last_written: CommitTs,

@@ -19,7 +19,7 @@ use crate::sqlite::sink::SqliteSink;
 use crate::topic::{TopicDestination, TopicSink};
 use crate::{Checkpoint, DdlScope, Error, SinkOptions, position};
 
-/// The file that stores the doubts, beside the savepoint.
+/// The file that stores the suspect flags, beside the savepoint.
 const DOUBTS_FILE: &str = "doubts.json";
 
 /// Applies events to one downstream.
@@ -27,11 +27,12 @@ const DOUBTS_FILE: &str = "doubts.json";
 pub struct Sink {
     backend: Backend,
     doubts: Doubts,
-    /// The submitted DDLs that the doubts have not followed yet, because they are not durable.
+    /// The submitted DDLs that the suspect flags have not followed yet, because they are not
+    /// durable.
     unfinished_ddls: VecDeque<(Ticket, Ddl)>,
     /// The latest value of each sequence, until a checkpoint writes it to the destination.
     sequences: Vec<SequenceValue>,
-    /// The doubts about rows that the next events lack, because they cannot be decoded.
+    /// The suspect flags for rows that the next events lack, because they cannot be decoded.
     undecodable: Vec<Doubt>,
     /// See [`Sink::distrust_row_progress`].
     miscounted: Option<RecordId>,
@@ -84,8 +85,8 @@ impl Sink {
         Ok(Sink { begun_jobs, starts_afresh, ..sink })
     }
 
-    /// Loads the doubts. The backend must already be open: until it has taken over, an earlier sink
-    /// may still change them.
+    /// Loads the suspect flags. The backend must already be open: until it has taken over, an
+    /// earlier sink may still change them.
     async fn new(backend: Backend, doubts: Doubts, place: Option<Place>) -> Result<Self, Error> {
         if let Some(place) = place {
             doubts.open(place).await?;
@@ -332,7 +333,8 @@ impl Sink {
             self.doubt_miscounted_tables(&events).await?;
         }
         let undecodable = std::mem::take(&mut self.undecodable);
-        // Around a DDL, the name may belong to another table. The doubt alone then gets the repair.
+        // Around a DDL, the name may belong to another table. In that case only the suspect flag
+        // triggers the repair.
         if ddls.is_empty() && self.unfinished_ddls.is_empty() {
             for doubt in undecodable {
                 self.doubts.quarantine_for_missing_rows(doubt).await?;
@@ -433,7 +435,8 @@ impl Sink {
             Backend::MySql(sink) => sink.save_checkpoint(checkpoint).await,
             Backend::Sqlite(sink) => sink.save_checkpoint(checkpoint).await,
             Backend::Files(sink) => {
-                // The position also moves without events, and no later run writes these doubts.
+                // The position also moves without events, and no later run writes these suspect
+                // flags.
                 if !sink.is_mysql_binlog() {
                     sink.collect_doubts(&self.doubts);
                     sink.submit(Vec::new(), checkpoint.commit_ts).await?;

@@ -154,8 +154,8 @@ impl Routes {
         for doubt in &mut remarks.doubts {
             let QualifiedName { database, table } =
                 self.target(&QualifiedName::new(&doubt.database, &doubt.table));
-            // Routes may move tables to any database. So a doubt about all tables of one database
-            // must cover all databases.
+            // Routes may move tables to any database. So a suspect flag for all tables of one
+            // database must cover all databases.
             let covers_all_databases = table == Doubt::ANY && !self.targets.is_empty();
             doubt.database = if covers_all_databases { table.clone() } else { database };
             doubt.table = table;

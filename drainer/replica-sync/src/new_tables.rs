@@ -59,7 +59,7 @@ pub(super) async fn add(
         }
     }
     session.close().await;
-    // These come last, so that a full list of doubts still names the protected tables.
+    // These come last, so that a full list of suspect flags still names the protected tables.
     for name in &empty {
         forget_results(access, name);
         access.add_doubt(name, checkpoint, DoubtCause::MissingRows, "it was not replicated before");

@@ -146,8 +146,8 @@ pub(super) fn skips_in(doubts: &[Doubt]) -> impl Iterator<Item = CommitTs> {
     doubts.iter().filter(|doubt| doubt.cause == DoubtCause::Skip).map(|doubt| doubt.since)
 }
 
-/// Returns a skip that may concern a table, and is not among the `overridden` ones. A doubt names
-/// only a table's first skip. So any of the `skipped` commits after that one counts.
+/// Returns a skip that may concern a table, and is not among the `overridden` ones. A suspect flag
+/// names only a table's first skip. So any of the `skipped` commits after that one counts.
 fn later_skip(overridden: &[CommitTs], doubts: &[Doubt], skipped: &[CommitTs]) -> Option<CommitTs> {
     let first = skips_in(doubts).min()?;
     let further = skipped.iter().copied().filter(|skip| *skip > first);

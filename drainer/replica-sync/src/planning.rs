@@ -96,7 +96,7 @@ fn compare_suspects(access: &Access) {
     let now = access.position();
     for (database, table) in access.doubts.take_suspects(access.started_at) {
         let name = context.settings.routes.source(&QualifiedName::new(&database, &table));
-        // A doubt already explains the missing row.
+        // A suspect flag already explains the missing row.
         if !is_watched(access, &name) || access.doubts_about(&name).iter().any(names_a_table) {
             continue;
         }
@@ -136,8 +136,8 @@ fn source_name(access: &Access, doubt: &Doubt) -> Option<QualifiedName> {
 fn review_all(access: &Access, is_importing: bool) {
     let context = &access.context;
     let mut states = context.tables.lock();
-    // States follow a DDL before it is applied, and doubts afterwards. In between, a doubt may have
-    // a name that is gone, or is another table's.
+    // States follow a DDL before it is applied, and suspect flags afterwards. In between, a flag
+    // may have a name that is gone, or is another table's.
     let last_ddl = states.last_ddl;
     let applied = context.replication.applied_through();
     let are_names_settled = last_ddl <= applied;
@@ -233,7 +233,7 @@ async fn leave_unselected_behind(access: &Access) -> Result<(), Failure> {
     if gone.is_empty() {
         return Ok(());
     }
-    // The schema shows a RENAME before its commit_ts. The doubt must still follow that DDL.
+    // The schema shows a RENAME before its commit_ts. The suspect flag must still follow that DDL.
     let mut reader = access.reader_at(position).await?;
     let is_quiet = reader.running_ddl_jobs().await?.is_empty();
     reader.close().await;

@@ -13,13 +13,14 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 pub(super) const IMPORT_TIME: Duration = Duration::from_secs(600);
 /// The shortest wait after an attempt that has failed.
 pub(super) const RETRY_WAIT: Duration = Duration::from_secs(600);
-/// The shortest wait after a comparison that has succeeded, but was overtaken by a new doubt.
+/// The shortest wait after a comparison that has succeeded, but was overtaken by a new suspect
+/// flag.
 const RECHECK_WAIT: Duration = Duration::from_secs(1);
 
 pub(super) const NO_QUOTA: &str =
     "it has had as many copies within a day as -repairs-per-day allows";
 
-/// What can end a doubt.
+/// What can clear a suspect flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Remedy {
     /// A comparison that repairs the rows that differ.
@@ -29,7 +30,7 @@ pub(super) enum Remedy {
 }
 
 impl Remedy {
-    /// `None`: only an operator can end the doubt.
+    /// `None`: only an operator can clear the suspect flag.
     pub(super) fn for_cause(cause: DoubtCause) -> Option<Self> {
         match cause {
             DoubtCause::Value
@@ -49,12 +50,12 @@ impl Remedy {
     }
 }
 
-/// Whether a doubt ends if the table is equal at `position`.
+/// Whether a suspect flag is cleared if the table is equal at `position`.
 pub(super) fn ends_if_equal(doubt: &Doubt, position: CommitTs, is_lossy: bool) -> bool {
     match doubt.cause {
         DoubtCause::Import => time_between(doubt.since, position) >= IMPORT_TIME,
-        // A wrong column type may have caused the doubt, and would also coerce later rows. Only a
-        // copy rules that out, and `is_lossy` says that the doubt stems from a copy.
+        // A wrong column type may have caused the suspect flag, and would also coerce later rows.
+        // Only a copy rules that out, and `is_lossy` says that the flag stems from a copy.
         DoubtCause::Value => is_lossy,
         DoubtCause::RenamedIntoFilter => true,
         cause => Remedy::for_cause(cause) == Some(Remedy::Comparison),
@@ -87,14 +88,14 @@ pub(super) fn request_copy(state: &mut TableState, now: CommitTs) {
     state.request_copy(CopyRequest::Repair, now);
 }
 
-/// Backs off exponentially: the wait is the age that the doubt had at the last attempt.
+/// Backs off exponentially: the wait is the age that the suspect flag had at the last attempt.
 pub(super) fn wait_after(tried_at: CommitTs, doubt: &Doubt, shortest: Duration) -> Duration {
     time_between(doubt.since, tried_at).clamp(shortest, DAY)
 }
 
 /// How long it is until the next attempt to end `doubt`.
 fn time_until_due(state: &TableState, doubt: &Doubt, policy: &Policy) -> Duration {
-    // A comparison is no attempt to end a doubt that needs a copy.
+    // A comparison is no attempt to clear a suspect flag that needs a copy.
     let tried_at = match Remedy::for_cause(doubt.cause) {
         Some(Remedy::Copy) if policy.protection.is_none() => state.copy_tried_at,
         _ => state.tried_at,
@@ -151,14 +152,15 @@ fn plan_repair(state: &mut TableState, doubts: &[Doubt], policy: &Policy) {
     if newest_due(Remedy::Copy).is_some() {
         request_copy(state, policy.now);
     } else if let Some(since) = newest_due(Remedy::Comparison) {
-        // A later position than the doubt needs would void the progress of a running comparison.
+        // A later position than the suspect flag needs would void the progress of a running
+        // comparison.
         let at = if state.has_request() || state.progress.is_some() { since } else { policy.now };
         state.tried_at = policy.now;
         state.request_comparison(CompareRequest { at, repairs: true });
     }
 }
 
-/// Compares a protected table once for each doubt, because it may turn out to be equal.
+/// Compares a protected table once for each suspect flag, because it may turn out to be equal.
 fn plan_check(state: &mut TableState, doubts: &[Doubt], policy: &Policy) {
     let is_unchecked = |doubt: &Doubt| {
         doubt.since <= policy.now
@@ -190,7 +192,8 @@ mod tests {
         Policy { now: minute(now), copies_per_day: 3, ..Policy::default() }
     }
 
-    /// The minutes of two days in which the drainer begins something, if the doubt never ends.
+    /// The minutes of two days in which the drainer begins something, if the suspect flag is never
+    /// cleared.
     fn attempts(cause: DoubtCause, mut state: TableState, since: impl Fn(u64) -> u64) -> Vec<u64> {
         let begins = |now: &u64| {
             plan(&mut state, &doubt(cause, since(*now)), &policy(*now));
@@ -225,7 +228,7 @@ mod tests {
         }
     }
 
-    /// After a restart, the replication finds doubts that are older than the first attempts.
+    /// After a restart, the replication finds suspect flags that are older than the first attempts.
     #[test]
     fn a_comparison_does_not_delay_the_copy_of_a_table_that_is_set_aside() {
         let mut state = TableState::default();

@@ -33,7 +33,7 @@ pub(super) async fn record_comparison(access: &Access, name: &QualifiedName, com
         match result {
             // The request was cancelled.
             _ if state.comparison.is_none() => state.progress = None,
-            // A doubt has arrived that may explain the difference, and its repair is next.
+            // A suspect flag has arrived that may explain the difference, and its repair is next.
             Ok(_) if !may_repair && access.awaits_repair(state) => state.progress = None,
             Ok(verdict) => {
                 state.comparison.take_if(|_| is_current);
@@ -107,7 +107,7 @@ fn record_verdict(
 ) {
     let Verdict { as_of, outcome, mut differences, notes, repaired_rows } = verdict;
     let doubts = access.doubts_about(&state.name);
-    // The table is repaired when the import has ended. A new doubt would prevent that.
+    // The table is repaired when the import has ended. A new suspect flag would prevent that.
     let awaits_repair =
         !may_repair && follows_import(as_of, &doubts) && known_difference(state, &doubts).is_none();
     state.progress = None;
@@ -139,7 +139,7 @@ fn record_verdict(
     if may_repair || quarantined.is_some() {
         state.tried_at = state.tried_at.max(as_of);
     }
-    // Without -repair, the doubt would forbid the repair that is under way.
+    // Without -repair, the suspect flag would forbid the repair that is under way.
     if !awaits_repair && (access.settings.repair || state.copy != Some(CopyRequest::Repair)) {
         add_difference(access, state);
     }

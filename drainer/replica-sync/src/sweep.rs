@@ -13,7 +13,8 @@ use super::permission::Protection;
 use super::repairs::{RETRY_WAIT, ends_if_equal, wait_after};
 use crate::table_states::{CompareRequest, TableState};
 
-/// If more tables than this stay unequal, the doubt stays as it is, and is swept again later.
+/// If more tables than this stay unequal, the suspect flag stays as it is, and is swept again
+/// later.
 const MAX_UNSETTLED_TABLES: usize = 2000;
 
 /// Begins a sweep if one is due, or ends the running one if its tables are done.
@@ -92,7 +93,7 @@ async fn begin(access: &Access, doubts: &[Doubt], now: CommitTs) -> Result<(), F
 }
 
 /// Selects the tables that are new, or empty in the destination, because imports usually fill such
-/// tables. The others are read only once, when the doubt is old enough to end.
+/// tables. The others are read only once, when the suspect flag is old enough to be cleared.
 async fn likely_imported(
     access: &Access,
     names: Vec<QualifiedName>,
@@ -151,7 +152,8 @@ async fn finish(
             );
             continue;
         }
-        // The wide doubt can end once each table that it may still concern has one of its own.
+        // The wide suspect flag can be cleared once each table that it may still concern has one of
+        // its own.
         for name in unsettled_tables {
             access.add_doubt(&name, position, doubt.cause, &doubt.reason);
         }

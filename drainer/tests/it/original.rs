@@ -11,8 +11,8 @@ use binlog_types::{NodeId, TlsConfig, Ts};
 use prost::Message as _;
 use tokio::sync::oneshot;
 
-/// The original has no name lease. Only its entry, which it writes every second, shows that it
-/// runs.
+/// The Go implementation has no name lease. Only its entry, which it writes every second, shows
+/// that it runs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a server: ./dev test --all"]
 async fn an_original_that_runs_keeps_its_name() {

@@ -28,7 +28,8 @@ impl UncertainTables {
     /// The interpreter may have discarded every row of that first write, so the caller indicates
     /// whether its transaction is selected.
     pub fn is_affected_by(&self, doubt: &Doubt, is_first_write_selected: bool) -> bool {
-        // A doubt that waits for a job is about the order in which a replica applies rows and DDL.
+        // A suspect flag that waits for a job is about the order in which a replica applies rows
+        // and DDL.
         if doubt.cause != DoubtCause::DdlUnderWrites || doubt.after_job.is_some() {
             return false;
         }

@@ -220,7 +220,7 @@ mod tests {
         NodeStatus { max_commit_ts, ..NodeStatus::new(NodeId::new(name).unwrap(), "h:1", state) }
     }
 
-    /// The result for an original pump that left these records in two files.
+    /// The result for a Go pump that left these records in two files.
     fn served_by_original(
         records: &[Vec<u8>],
         entry: &NodeStatus,
@@ -294,8 +294,8 @@ mod tests {
         );
     }
 
-    /// The original continues after a record that a crash cut off, so the records behind it have to
-    /// be found, too.
+    /// The Go implementation continues after a record that a crash cut off, so the records behind
+    /// it have to be found, too.
     #[test]
     fn records_after_a_torn_one_are_read() {
         let mut log = vec![torn()];

@@ -177,8 +177,8 @@ async fn metrics_health_and_gc() {
     pump.stop().await;
 }
 
-/// Any client may read binlogs over gRPC and use the original's endpoints. It may neither read rows
-/// as plain text nor force a close.
+/// Any client may read binlogs over gRPC and use the Go implementation's endpoints. It may neither
+/// read rows as plain text nor force a close.
 #[tokio::test(flavor = "multi_thread")]
 async fn guarded_paths_need_the_token() {
     let root = Root::new();

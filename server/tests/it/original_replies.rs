@@ -1,4 +1,4 @@
-//! Compares HTTP replies and metrics with those of an original pump.
+//! Compares HTTP replies and metrics with those of a Go pump.
 
 use std::collections::BTreeMap;
 use std::fs;

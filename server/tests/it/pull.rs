@@ -75,8 +75,8 @@ async fn another_cluster_is_refused() {
     pump.stop().await;
 }
 
-/// The original leaves out a commit without a prewrite, logs it and counts it. Dashboards alert on
-/// that metric.
+/// The Go implementation leaves out a commit without a prewrite, logs it and counts it. Dashboards
+/// alert on that metric.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_commit_without_prewrite_is_left_out_and_counted() {
     let mut pump = TestPump::start().await;

@@ -29,7 +29,7 @@ fn commit_ts(payload: &Bytes) -> i64 {
     Binlog::decode(payload.clone()).unwrap().commit_ts
 }
 
-/// Every pump must return exactly the binlogs that the original returned.
+/// Every pump must return exactly the binlogs that the Go implementation returned.
 async fn compare(name: &str, pumps: &mut [TestPump]) {
     for (n, pump) in pumps.iter_mut().enumerate() {
         let expected = fixtures::pulled(name, u8::try_from(n).unwrap()).unwrap();

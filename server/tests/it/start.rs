@@ -90,8 +90,8 @@ async fn a_starting_pump_serves_drainers_while_it_notifies_a_dead_one() {
     starting.abort();
 }
 
-/// An original drainer reads the registry when a pump notifies it, and otherwise every few seconds.
-/// If the pump is `paused` then, the drainer reads nothing from it until the next time.
+/// A Go drainer reads the registry when a pump notifies it, and otherwise every few seconds. If the
+/// pump is `paused` then, the drainer reads nothing from it until the next time.
 struct OriginalDrainer {
     registry: Registry,
     looks: mpsc::UnboundedSender<NodeState>,
@@ -130,8 +130,8 @@ async fn an_original_drainer_reads_a_pump_as_soon_as_it_is_online() {
     pump.run_until(std::future::ready(())).await.unwrap();
 }
 
-/// The original cannot read our store, so it may use the directory only after every drainer has
-/// read everything.
+/// The Go implementation cannot read our store, so it may use the directory only after every
+/// drainer has read everything.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a server: ./dev test --all"]
 async fn the_original_is_kept_out_until_the_pump_is_offline() {

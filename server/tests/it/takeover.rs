@@ -1,5 +1,5 @@
-//! A pump starts with a name that another pump used before: the original, or one of ours with
-//! another store.
+//! A pump starts with a name that another pump used before: the Go implementation, or one of ours
+//! with another store.
 
 use std::time::{Duration, SystemTime};
 
@@ -21,7 +21,7 @@ fn binlog(tp: BinlogType, start_ts: i64, commit_ts: i64) -> Binlog {
     Binlog { tp: tp as i32, start_ts, commit_ts, ..Binlog::default() }
 }
 
-/// Writes an entry as the original does, without a label.
+/// Writes an entry as the Go implementation does, without a label.
 async fn put(root: &Root, kind: NodeKind, name: &str, state: NodeState, max_commit_ts: i64) {
     let cluster = EmbeddedCluster::open_or_create(&root.cluster_dir()).unwrap();
     let node = NodeStatus {
@@ -62,9 +62,9 @@ async fn first_commit_ts(client: &mut Client, after: u64) -> Result<u64, GapInfo
     timeout(PATIENCE, found).await.expect("neither a record nor a gap")
 }
 
-/// The original rolled back a prewrite without a binlog, as it does. After our first start, the
-/// registry no longer shows up to where every prewrite had its outcome. In the end, it does not
-/// show either who had read everything.
+/// The Go implementation rolled back a prewrite without a binlog, as it does. After our first
+/// start, the registry no longer shows up to where every prewrite had its outcome. In the end, it
+/// does not show either who had read everything.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_that_was_taken_over_stays_so() {
     let root = Root::new();
@@ -121,7 +121,7 @@ async fn unread_binlogs_of_the_original_prevent_the_start() {
     TestPump::start_with(root, settings).await.stop().await;
 }
 
-/// Ours, then the original, then ours again in the same directory.
+/// Ours, then the Go implementation, then ours again in the same directory.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_time_in_which_the_original_served_is_a_gap() {
     let mut pump = TestPump::start().await;
@@ -191,7 +191,7 @@ async fn an_empty_directory_does_not_hide_binlogs_that_are_elsewhere() {
     TestPump::start_with(root, settings).await.stop().await;
 }
 
-/// The original uses an entry without checking whose it is.
+/// The Go implementation uses an entry without checking whose it is.
 #[tokio::test(flavor = "multi_thread")]
 async fn another_pump_of_the_same_name_leaves_a_gap() {
     let root = Root::new();

@@ -1,4 +1,4 @@
-//! Reads binlogs from a pump with the original's protocol.
+//! Reads binlogs from a pump with the Go implementation's protocol.
 
 use std::time::Duration;
 

@@ -14,7 +14,7 @@ use tonic::transport::{Channel, Endpoint};
 /// A client of both services of a pump. The pump must host the oracle.
 #[derive(Clone, Debug)]
 pub struct Client {
-    /// The original's service, `binlog.Pump`.
+    /// The Go implementation's service, `binlog.Pump`.
     pub binlogs: PumpClient<Channel>,
     /// Our own service, `store.v1.Store`.
     pub store: StoreClient<Channel>,

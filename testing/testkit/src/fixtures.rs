@@ -47,7 +47,7 @@ pub struct MvccAnswer {
     pub response: MvccGetByKeyResponse,
 }
 
-/// A message between the original's programs and their servers.
+/// A message between the Go implementation's programs and their servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
     /// The gRPC method, for example `/pdpb.PD/Tso`.
@@ -81,7 +81,7 @@ pub fn writes(name: &str) -> anyhow::Result<Vec<WriteFrame>> {
     Ok(frames)
 }
 
-/// Writes the binlog files that the original drainer made from a capture into `dir`.
+/// Writes the binlog files that the Go drainer made from a capture into `dir`.
 ///
 /// # Errors
 /// When the capture has none.
@@ -95,7 +95,7 @@ pub fn unpack_drainer_files(name: &str, dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The values of the messages that the original drainer wrote to Kafka. `file` is a path in
+/// The values of the messages that the Go drainer wrote to Kafka. `file` is a path in
 /// `testdata/kafka`, such as `seed/messages`.
 ///
 /// # Errors
@@ -113,7 +113,7 @@ pub fn kafka_messages(file: &str) -> anyhow::Result<Vec<Bytes>> {
     Ok(messages)
 }
 
-/// The output of the original reparo for these files.
+/// The output of the Go reparo for these files.
 ///
 /// # Errors
 /// When the capture has none.
@@ -121,8 +121,8 @@ pub fn reparo_print(name: &str) -> anyhow::Result<Bytes> {
     load(&testdata_dir().join(name).join("reparo-print.txt.zst"))
 }
 
-/// The binlogs that the original pump `pump` sent in response to `PullBinlogs`, without fake
-/// binlogs. Each is an `Entity.payload`.
+/// The binlogs that the Go pump `pump` sent in response to `PullBinlogs`, without fake binlogs.
+/// Each is an `Entity.payload`.
 ///
 /// # Errors
 /// When the capture is missing or damaged.
@@ -212,8 +212,8 @@ pub fn mvcc(name: &str) -> anyhow::Result<Vec<MvccAnswer>> {
         .collect()
 }
 
-/// The messages between the original's programs and PD with its etcd (`pd`) or TiKV (`kv`), without
-/// failed calls.
+/// The messages between the Go implementation's programs and PD with its etcd (`pd`) or TiKV
+/// (`kv`), without failed calls.
 ///
 /// # Errors
 /// When the capture is missing or damaged.

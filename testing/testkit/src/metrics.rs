@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-/// Returns the metrics of the original that `ours` lacks: names, types and labels, including the
-/// bounds of histograms. Ignores all values, and the version in `go_info`.
+/// Returns the metrics of the Go implementation that `ours` lacks: names, types and labels,
+/// including the bounds of histograms. Ignores all values, and the version in `go_info`.
 pub fn missing_metrics(original: &str, ours: &str) -> Vec<String> {
     let ours = shape(ours);
     shape(original).into_iter().filter(|line| !ours.contains(line)).collect()

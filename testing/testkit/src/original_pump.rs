@@ -1,4 +1,4 @@
-//! Imitates a pump of the original.
+//! Imitates a pump of the Go implementation.
 
 use std::path::Path;
 use std::pin::Pin;
@@ -71,8 +71,8 @@ impl OriginalPump {
         OriginalPump { cluster: Some(cluster), ..self }
     }
 
-    /// Ends each stream after this many binlogs, without an error. The original does this on any
-    /// problem.
+    /// Ends each stream after this many binlogs, without an error. The Go implementation does this
+    /// on any problem.
     #[must_use]
     pub fn ending_after(self, binlogs: usize) -> Self {
         OriginalPump { end_after: Some(binlogs), ..self }
@@ -95,8 +95,8 @@ impl OriginalPump {
     }
 }
 
-/// Writes these binlogs as a value log, as an original pump leaves it in its data directory. They
-/// must be in the order in which TiDB sent them.
+/// Writes these binlogs as a value log, as a Go pump leaves it in its data directory. They must be
+/// in the order in which TiDB sent them.
 ///
 /// # Errors
 /// When the file cannot be written.

@@ -111,7 +111,7 @@ impl Authority {
     }
 
     /// The TLS settings of a server that requires clients to have a certificate of this authority.
-    /// Offers no ALPN, like the original's programs.
+    /// Offers no ALPN, like the Go implementation's programs.
     pub(crate) fn server(&self) -> anyhow::Result<Arc<ServerConfig>> {
         let own = self.issue("server", "server")?;
         let mut roots = RootCertStore::empty();

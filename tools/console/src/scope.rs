@@ -14,7 +14,7 @@ use binlog_types::{
 use serde::Deserialize;
 use url::form_urlencoded::Serializer;
 
-/// So many transactions fit into a link. The HTTP server refuses an address of 64 KiB.
+/// The maximum number of transactions in a link. The HTTP server refuses an address of 64 KiB.
 pub(crate) const MAX_LINKED_TRANSACTIONS: usize = 1400;
 const MAX_NAMED_TABLES: usize = 4;
 

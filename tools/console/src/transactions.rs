@@ -93,7 +93,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
             strong { (text::range(range)) }
             div.actions {
                 a.button href=(without_condition.href("/")) { "Zoom to this range" }
-                // Nobody wants to take back the whole history.
+                // Nobody wants to undo the whole history.
                 @if range.after > extent.range.after {
                     a.button href=(scope.within(range).href("/undo")) {
                         @if scope.filters_rows() { "Take back these changes" }

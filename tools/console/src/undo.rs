@@ -111,7 +111,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     };
     let report = plan.report().clone();
     let ddl_offers = ddl::offers(console, &report, &scope).await?;
-    // The script and the commands must not take back changes that arrive after this page.
+    // The script and the commands must not undo changes that arrive after this page.
     let mut scope = scope.pinned(report.range.through, console.now())?;
     if scope.overwrite || scope.with_dependents {
         scope = with_seen_tso(&report, &scope);

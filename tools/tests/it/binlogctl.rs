@@ -1,5 +1,5 @@
 //! Every command of `binlogctl`, against a pump, PD and etcd that ask for a certificate. The texts
-//! are those of the original's program, which scripts match on.
+//! are those of the Go implementation's program, which scripts match on.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -263,7 +263,8 @@ fn command_lines_end_with_the_originals_codes() {
     );
 }
 
-/// The registry as the original's nodes had left it, shown as the original's program showed it.
+/// The registry as the Go implementation's nodes had left it, shown as the Go implementation's
+/// program showed it.
 #[tokio::test]
 #[ignore = "needs a server: ./dev test --all"]
 async fn lines_are_the_originals() {

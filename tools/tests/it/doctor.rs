@@ -1,5 +1,5 @@
 //! `binlogctl doctor` and the console's page Now, with real pumps, drainers and etcd. TiDB and the
-//! original's nodes are servers that repeat their answers.
+//! Go implementation's nodes are servers that repeat their answers.
 
 use std::io::Write as _;
 use std::net::TcpStream;

@@ -190,7 +190,7 @@ impl Imports {
                 continue;
             }
             // Lightning can be configured to pause PD's schedulers for the whole cluster. Its
-            // ingestions then leave no trace, so its task stays a doubt about all tables.
+            // ingestions then leave no trace, so its task keeps all tables suspect.
             let is_open = ![LIGHTNING, UNOBSERVED].iter().any(|kind| task.0.starts_with(kind));
             let new = Import { first_seen, last_seen, tables: Vec::new(), is_open };
             let import = self.tasks.entry(task.clone()).or_insert(new);

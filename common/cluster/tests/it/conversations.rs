@@ -1,5 +1,5 @@
-//! Compares our messages to PD and etcd with captured ones of the original's programs, byte for
-//! byte.
+//! Compares our messages to PD and etcd with captured ones of the Go implementation's programs,
+//! byte for byte.
 
 use binlog_cluster::{NodeKind, NodeStatus, Registry};
 use binlog_proto::pdpb::{
@@ -13,7 +13,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 const KEY: &[u8] = b"/tidb-binlog/v1/pumps/pump0";
-/// `need_buckets`, which the original requests and does not use.
+/// `need_buckets`, which the Go implementation requests and does not use.
 const NEED_BUCKETS: &[u8] = &[0x18, 1];
 
 fn messages(method: &str, is_request: bool) -> Vec<Bytes> {

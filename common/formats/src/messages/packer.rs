@@ -127,8 +127,8 @@ impl Packer {
 }
 
 /// Finds a table that a RENAME moves to another database, and that the statement names without its
-/// old database. Such a statement needs the old database as its default, but TiDB's job and the
-/// original name the new one.
+/// old database. Such a statement needs the old database as its default, but TiDB's job and the Go
+/// implementation name the new one.
 fn moved_from_default_database(ddl: &Ddl) -> Option<&TableRef> {
     let is_name = |token: &Token<'_>, name: &str| {
         token.text.replace('`', "").folded() == name.replace('`', "").folded()

@@ -1,4 +1,4 @@
-//! Tests of binlog files and messages, with those that the original has written.
+//! Tests of binlog files and messages, with those that the Go implementation has written.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

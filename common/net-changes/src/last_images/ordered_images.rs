@@ -12,8 +12,8 @@ use super::transaction_header::TransactionHeader;
 use crate::codec::take_row;
 use crate::runs::{Merge, corrupt_run_error};
 
-/// The maximum number of rows in a transaction for the sink. With so many rows, each connection of
-/// the sink gets a full batch.
+/// The maximum number of rows in a transaction for the sink. With this many rows, each connection
+/// of the sink gets a full batch.
 const MAX_TRANSACTION_ROWS: usize = 32_768;
 /// A transaction for the sink ends once its rows reach this size.
 pub const MAX_TRANSACTION_BYTES: usize = 8 << 20;

@@ -16,7 +16,7 @@ pub(super) const SKIPPED_JOB_TIMEOUT: Duration = Duration::from_secs(600);
 pub(super) const SKIPPED_VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Decodes a record. Pass `skip_doubts` if the operator skips the record. A decoding error then
-/// adds a doubt there, and the record has no effect.
+/// adds a suspect flag there, and the record has no effect.
 pub(super) fn interpret_record(
     interpreter: &mut Interpreter,
     record: &Record,
@@ -49,7 +49,7 @@ pub(super) fn without_effect(event: Event) -> Option<Event> {
     }
 }
 
-/// Logs a skipped event, and returns a doubt for each of its selected tables.
+/// Logs a skipped event, and returns a suspect flag for each of its selected tables.
 pub(super) fn report_skipped_event(interpreter: &mut Interpreter, event: &Event) -> Vec<Doubt> {
     let mut tables: Vec<&TableRef> = match event {
         Event::Transaction(txn) => txn.changes.iter().map(|change| &change.table).collect(),
@@ -59,7 +59,7 @@ pub(super) fn report_skipped_event(interpreter: &mut Interpreter, event: &Event)
     report_skipped_tables(interpreter, tables.into_iter(), event.commit_ts())
 }
 
-/// Logs a skipped record, and returns a doubt for each of `tables` that the filter selects.
+/// Logs a skipped record, and returns a suspect flag for each of `tables` that the filter selects.
 pub(super) fn report_skipped_tables<'a>(
     interpreter: &mut Interpreter,
     tables: impl Iterator<Item = &'a TableRef>,
@@ -74,7 +74,7 @@ pub(super) fn report_skipped_tables<'a>(
         .collect()
 }
 
-/// Logs a skipped record whose tables are not known, and returns a doubt about all tables.
+/// Logs a skipped record whose tables are not known, and returns a suspect flag for all tables.
 pub(super) fn report_unreadable_skip(commit_ts: CommitTs, why: &str) -> Doubt {
     tracing::warn!(%commit_ts, why, "skipped as the operator ordered: its changes are not applied");
     Doubt::about_all(

@@ -161,8 +161,7 @@ async fn receive(
             }
             _ => {}
         }
-        // An original pump has only one transaction for each commit_ts, so this commit_ts is
-        // complete.
+        // A Go pump has only one transaction for each commit_ts, so this commit_ts is complete.
         receiver.inbox.advance(commit_ts);
         if receiver.is_done() {
             return Ok(ReceiveEnd::Done);

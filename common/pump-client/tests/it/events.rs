@@ -24,8 +24,8 @@ fn history(name: &str) -> Vec<SchemaObject> {
     jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect()
 }
 
-/// Fake pumps that hold what the original's pumps answered; with the number of records and the last
-/// commit_ts.
+/// Fake pumps that hold what the Go implementation's pumps answered; with the number of records and
+/// the last commit_ts.
 async fn pumps(name: &str, count: u8) -> (Vec<FakePump>, usize, u64) {
     let mut pumps = Vec::new();
     let mut records = 0;

@@ -263,7 +263,7 @@ async fn a_large_transaction_may_be_left_out() {
     }
 }
 
-/// An original pump with these records: whole messages.
+/// A Go pump with these records: whole messages.
 async fn original(name: &str, records: Vec<(i64, Option<Bytes>)>) -> Member {
     let binlog = |(ts, value): (i64, Option<Bytes>)| {
         let (tp, start_ts) = if value.is_some() { (1, ts - 1) } else { (2, ts) };

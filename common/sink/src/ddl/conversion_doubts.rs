@@ -86,7 +86,7 @@ impl Family {
     }
 }
 
-/// The doubts about the tables whose values the destination may convert in its own way.
+/// The suspect flags for the tables whose values the destination may convert in its own way.
 pub(crate) fn conversion_doubts(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
     let mut doubts = Vec::new();
     for change in &ddl.changes {

@@ -14,7 +14,7 @@ use super::partition::{delete_dropped_rows, exchange_rows, exchanged_condition, 
 use crate::Error;
 use crate::sql::names::{Syntax, TableName};
 
-/// The doubts about the rows that a DDL adds or removes, and that a destination cannot know.
+/// The suspect flags for the rows that a DDL adds or removes, and that a destination cannot know.
 pub(crate) fn unknown_rows(ddl: &Ddl, dialect: &Dialect) -> Vec<Doubt> {
     const PARTITION: (DoubtCause, &str) =
         (DoubtCause::Definition, "the binlogs do not say which rows a partition had");
@@ -60,7 +60,7 @@ pub(crate) struct NewTable {
     pub(crate) must_be_saved: bool,
     /// Returns a row if there are such rows. Fails if there is no such table.
     pub(crate) query: String,
-    /// The doubt if the query returns a row.
+    /// The suspect flag to add if the query returns a row.
     pub(crate) doubt: Doubt,
 }
 

@@ -15,21 +15,23 @@ use serde::{Deserialize, Serialize};
 
 use super::names;
 
-/// The capacity of the list, so that it fits into one row on any server. Further doubts are merged
-/// into one doubt about all tables for each cause.
+/// The capacity of the list, so that it fits into one row on any server. Further suspect flags are
+/// merged into one flag for all tables for each cause.
 pub(super) const MAX_ENTRIES: usize = 5000;
-/// How long a dropped table keeps its doubts, in case FLASHBACK brings it back.
+/// How long a dropped table keeps its suspect flags, in case FLASHBACK brings it back.
 const DROPPED_RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// How many repeated doubts to remember. Only the doubts ahead of the last applied DDL matter.
+/// How many repeated suspect flags to remember. Only the flags ahead of the last applied DDL
+/// matter.
 const MAX_REPEATS: usize = 1000;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(super) struct List {
     entries: Vec<Entry>,
-    /// The doubts that duplicated an entry. They are kept because an earlier DDL, not yet followed,
-    /// may still move or end that entry. They are not saved: a run after a crash finds them again.
+    /// The suspect flags that duplicated an entry. They are kept because an earlier DDL, not yet
+    /// followed, may still move or end that entry. They are not saved: a run after a crash finds
+    /// them again.
     #[serde(skip)]
     repeats: VecDeque<Entry>,
 }
@@ -52,8 +54,8 @@ struct Entry {
     /// The id of the table, if it was dropped or truncated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     dropped_table: Option<i64>,
-    /// The entry is not a doubt, but marks a table with misplaced rows, or an outdated one. A DDL
-    /// adds the doubt if it removes a partition of the first, or needs the name of the second.
+    /// The entry is not a suspect flag, but marks a table with misplaced rows, or an outdated one.
+    /// A DDL adds the flag if it removes a partition of the first, or needs the name of the second.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_standing: bool,
 }
@@ -80,7 +82,7 @@ impl Entry {
         }
     }
 
-    /// Whether this is a doubt about the existing table with this [`Doubt::name`].
+    /// Whether this is a suspect flag for the existing table with this [`Doubt::name`].
     fn is_doubt_about(&self, name: &str) -> bool {
         self.dropped_table.is_none() && !self.is_standing && self.doubt.name().is_same_name(name)
     }
@@ -179,8 +181,8 @@ impl Entry {
             SchemaChange::RenameTable { before, after } if self.is_about(before) => {
                 Some(vec![self.moved_to(names::after_renames(ddl, after), ddl)])
             }
-            // Redefining a view ends its doubt. If the destination refuses the new definition, that
-            // adds a new doubt.
+            // Redefining a view clears its suspect flag. If the destination refuses the new
+            // definition, that adds a new flag.
             SchemaChange::AlterTable { before, .. }
                 if self.doubt.cause == DoubtCause::View && self.is_about(before) =>
             {
@@ -190,8 +192,8 @@ impl Entry {
             SchemaChange::DropDatabase { tables, .. } => {
                 tables.iter().find(|table| self.is_about(table)).map(|table| vec![dropped(table)])
             }
-            // TRUNCATE ends the doubts about rows. The doubts about the definition stay, and so do
-            // skips and refusals, because they may concern the definition.
+            // TRUNCATE clears the suspect flags for rows. The flags for the definition stay, and so
+            // do skips and refusals, because they may concern the definition.
             SchemaChange::TruncateTable { before, after } if self.is_about(before) => {
                 use DoubtCause::{Definition, SetAside, Skip};
                 if matches!(self.doubt.cause, Definition | Skip | SetAside) {
@@ -231,7 +233,7 @@ impl List {
         self.entries.iter_mut().find(|known| known.is_duplicate_of(entry))
     }
 
-    /// Adds a doubt about misplaced rows, and a standing entry that outlives the doubt.
+    /// Adds a suspect flag for misplaced rows, and a standing entry that outlives the flag.
     pub(super) fn add_standing(&mut self, doubt: Doubt) {
         self.add_entry(Entry { is_standing: true, ..Entry::new(doubt.clone()) });
         self.add(doubt);
@@ -341,7 +343,7 @@ impl List {
         }
     }
 
-    /// The current doubts that name a table, or cover it with [`Doubt::ANY`].
+    /// The current suspect flags that name a table, or cover it with [`Doubt::ANY`].
     pub(super) fn about(&self, database: &str, table: &str) -> Vec<Doubt> {
         let covers = |pattern: &str, name| pattern == Doubt::ANY || pattern.is_same_name(name);
         let doubts = self.entries.iter().filter(|entry| entry.is_current()).map(|e| &e.doubt);
@@ -360,14 +362,14 @@ impl List {
         doubts
     }
 
-    /// Whether the cause of a doubt about the table `name` has occurred after `position`.
+    /// Whether the cause of a suspect flag for the table `name` has occurred after `position`.
     pub(super) fn has_doubt_after(&self, name: &str, position: CommitTs) -> bool {
         let mut later = self.entries.iter().filter(|entry| entry.last_occurred_at() > position);
         later.any(|entry| entry.is_doubt_about(name))
     }
 
-    /// Removes the doubts about the table `name` for which `ends` is true. Returns whether there
-    /// were any. A quarantined table stays so.
+    /// Removes the suspect flags for the table `name` for which `ends` is true. Returns whether
+    /// there were any. A quarantined table stays so.
     pub(super) fn remove(&mut self, name: &str, ends: impl Fn(&Doubt) -> bool) -> bool {
         let before = self.entries.len();
         self.entries.retain(|entry| {

@@ -101,7 +101,8 @@ impl Doubts {
         if found == expected {
             return Ok(());
         }
-        // The doubt that explains the missing row may have ended, so this adds one of its own.
+        // The suspect flag that explains the missing row may have been cleared, so this adds one of
+        // its own.
         if self.expects_repairs() || self.may_lack_rows(&location.schema, &location.table) {
             self.add_at(
                 location,
@@ -115,7 +116,8 @@ impl Doubts {
         Err(Error::RowNotFound { location, action, expected, found, statement })
     }
 
-    /// Whether a keyless row that collides in a unique index may be left out. If so, adds a doubt.
+    /// Whether a keyless row that collides in a unique index may be left out. If so, adds a suspect
+    /// flag.
     ///
     /// A keyless row is found by all its values. If the destination has converted one of them in
     /// its own way, a delete misses the row, which then keeps its unique value. The new row gives
@@ -140,8 +142,8 @@ impl Doubts {
         self.add_at(location, DoubtCause::Differs, reason);
     }
 
-    /// Records that a DELETE by key found no row. This alone is not a doubt: after a crash, the
-    /// DELETE may be a repeat.
+    /// Records that a DELETE by key found no row. This alone does not make the table suspect: after
+    /// a crash, the DELETE may be a repeat.
     pub(crate) fn add_suspect(&self, location: &ErrorLocation) {
         if self.expects_repairs() {
             lock(&self.0.suspects)
@@ -160,7 +162,7 @@ impl Doubts {
             .collect()
     }
 
-    /// Whether a doubt says that the table may have other rows than the source.
+    /// Whether a suspect flag says that the table may have other rows than the source.
     pub(crate) fn may_lack_rows(&self, database: &str, table: &str) -> bool {
         let has_doubt = lock(&self.0.list).explains_missing_rows(database, table);
         has_doubt || lock(&self.0.pending_names).contains(&format!("{database}.{table}").folded())
@@ -209,8 +211,8 @@ impl Doubts {
         ));
     }
 
-    /// Reads the doubts that an earlier run has saved. From now on, [`Doubts::save`] writes to the
-    /// same place.
+    /// Reads the suspect flags that an earlier run has saved. From now on, [`Doubts::save`] writes
+    /// to the same place.
     pub(crate) async fn open(&self, place: Place) -> Result<(), Error> {
         let list = place.read().await?;
         lock(&self.0.list).clone_from(&list);

@@ -159,7 +159,8 @@ fn doubts_after_refusal(ddl: &Ddl, error: &Error) -> Vec<Doubt> {
     doubts
 }
 
-/// Names only the error's code. Its text may have values of rows, and anybody can read the doubts.
+/// Names only the error's code. Its text may have values of rows, and anybody can read the suspect
+/// flags.
 fn describe(error: &Error) -> String {
     match error.statement_error().and_then(server_code) {
         Some(code) => format!("the destination has refused a change (error {code}; see the log)"),

@@ -15,7 +15,7 @@ use crate::Error;
 const VERSION: u32 = 2;
 const FIRST_VERSION: u32 = 1;
 
-/// Where the doubts of a sink are saved.
+/// Where the suspect flags of a sink are saved.
 #[derive(Debug)]
 pub(crate) enum Place {
     File(PathBuf),
@@ -51,7 +51,7 @@ fn own_table<'a>(schema: &'a str, name: &'a str) -> OwnTable<'a> {
 }
 
 impl Place {
-    /// Returns the table of doubts that belongs to `checkpoint_table`.
+    /// Returns the table of suspect flags that belongs to `checkpoint_table`.
     pub(crate) fn beside(
         destination: &Destination,
         schema: &str,

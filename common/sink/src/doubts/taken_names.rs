@@ -17,18 +17,21 @@ const SKIPPED: &str = "a DDL was skipped, because the destination already has it
                        index or table, or lacks a part that it drops (see the log)";
 
 impl Doubts {
-    /// Notes jobs whose result the backup, copy or restore before this run may have.
+    /// Records the DDL jobs whose effects may already be in the backup, copy or restore that this
+    /// run starts from.
     pub(crate) fn inherit(&self, jobs: Vec<JobId>) {
         lock(&self.0.inherited_jobs).extend(jobs);
     }
 
-    /// Whether the destination may have the result of `ddl`, although it has no intent.
+    /// Whether `ddl` may already be applied downstream, even though no record of its start (an
+    /// *intent*) was saved.
     pub(crate) fn may_be_inherited(&self, ddl: &Ddl) -> bool {
         ddl.commit_ts <= self.0.repeats_through
             || lock(&self.0.inherited_jobs).contains(&ddl.job_id)
     }
 
-    /// Doubts the tables of a DDL that the destination calls done, although no run has begun it.
+    /// Flags the tables of a skipped DDL as suspect. The downstream's error implies that the DDL
+    /// was already applied, but no run has started it.
     pub(crate) fn add_skipped_ddl(&self, ddl: &Ddl) {
         let old_names = names::removed(ddl);
         if old_names.is_empty() && self.may_be_inherited(ddl) {
@@ -59,13 +62,14 @@ impl Doubts {
         }
     }
 
-    /// What has the name may be the user's, so the doubt allows a repair only with `-repair`.
+    /// Flags one table of a skipped DDL. The existing table may belong to the user, so it is
+    /// repaired only with `-repair`.
     pub(crate) fn add_skipped_ddl_of(&self, name: (&str, &str), commit_ts: CommitTs) {
         self.add(Doubt::new(name, commit_ts, DoubtCause::Differs, SKIPPED));
     }
 
-    /// Notes that a table has left the filter of a restore, and stays under its old name. That is
-    /// no doubt until a new table gets the name. The destination alone does not show the conflict:
+    /// Notes that a table has left the filter of a restore, and stays under its old name. It is not
+    /// suspect until a new table gets the name. The destination alone does not show the conflict:
     /// the old table may be empty, or pass for the result of an earlier restore.
     pub(crate) fn mark_outdated(&self, mut doubt: Doubt) {
         doubt.reason =
@@ -75,7 +79,7 @@ impl Doubts {
         lock(&self.0.list).mark_outdated(doubt);
     }
 
-    /// Whether the doubt is about a table that the user's event rules may keep on purpose.
+    /// Whether the suspect flag concerns a table that the user's event rules may keep on purpose.
     pub(crate) fn is_kept_on_purpose(&self, doubt: &Doubt) -> bool {
         doubt.cause == DoubtCause::Outdated
             && !self.0.policy.can_copy(&doubt.database, &doubt.table)
@@ -94,8 +98,9 @@ impl Doubts {
         }
     }
 
-    /// The result has its own position, and so its own intent. It is a RENAME whose changes are
-    /// drops, for which the planner moves the tables to the DDL's `schema`.
+    /// Builds the DDL that moves outdated tables out of the way of `ddl`. It has its own position,
+    /// and so its own intent. It is a RENAME whose changes are drops, for which the planner moves
+    /// the tables to the DDL's `schema`.
     fn removal_before(&self, ddl: &Ddl) -> Option<Ddl> {
         let new_tables = ddl.changes.iter().filter_map(|change| match change {
             // A table from outside the filter brings no rows. After an online schema change, the

@@ -74,7 +74,7 @@ impl Sink {
         Ok(())
     }
 
-    /// Adds the doubts that follow from the DDL alone, whatever the destination contains.
+    /// Adds the suspect flags that follow from the DDL alone, whatever the destination contains.
     pub(super) fn add_doubts_of(&mut self, ddl: &Ddl) {
         if matches!(&self.backend, Backend::Files(sink) if sink.is_mysql_binlog()) {
             for doubt in crate::mysql_binlog::doubts_about_replicas(ddl) {

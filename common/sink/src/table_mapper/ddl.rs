@@ -137,7 +137,8 @@ impl TableMapper {
         }
     }
 
-    /// Doubts the tables of a DDL that the destination calls done, although no run has begun it.
+    /// Flags the tables of a skipped DDL as suspect. The downstream's error implies that the DDL
+    /// was already applied, but no run has started it.
     async fn doubt_skipped(&mut self, statement: &Statement<'_>, ddl: &Ddl) {
         let Subject::Tables(tables) = &statement.subject else { return };
         let effects = statement.effects();

@@ -23,7 +23,8 @@ async fn open(server: &SqlServer, partial_columns: bool) -> Sink {
     Sink::open(&destination_of(server), options).await.unwrap()
 }
 
-/// An UPDATE only changes the source's columns, as with the original, also when it is repeated.
+/// An UPDATE only changes the source's columns, as with the Go implementation, also when it is
+/// repeated.
 #[tokio::test]
 #[ignore = "needs a server: ./dev test --all"]
 async fn columns_that_only_the_destination_has_keep_their_values() {

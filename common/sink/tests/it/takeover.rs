@@ -1,5 +1,5 @@
-//! Continues after another drainer. The original only saves a checkpoint, without row progress or
-//! intents.
+//! Continues after another drainer. The Go implementation only saves a checkpoint, without row
+//! progress or intents.
 
 use binlog_catalog::{ColumnType, Event, SchemaChange};
 use binlog_sink::{Checkpoint, SinkOptions};
@@ -16,8 +16,8 @@ fn after(millis: u64) -> u64 {
     (1_700_000_000_000 + millis) << 18
 }
 
-/// The original was killed one second after its last checkpoint. The events of that second are
-/// repeated.
+/// The Go implementation was killed one second after its last checkpoint. The events of that second
+/// are repeated.
 #[tokio::test]
 #[ignore = "needs a server: ./dev test --all"]
 async fn a_drainer_that_was_killed_leaves_a_window_unsure() {

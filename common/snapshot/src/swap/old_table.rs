@@ -166,7 +166,7 @@ impl OldTable {
         result
     }
 
-    /// If the second half of a RENAME gets no lock, MariaDB may also fail to take back the first.
+    /// If the second half of a RENAME gets no lock, MariaDB may also fail to undo the first.
     pub(super) async fn undo_half_rename(
         &self,
         session: &mut SwapSession,

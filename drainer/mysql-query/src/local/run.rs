@@ -11,7 +11,7 @@ use crate::plan::{Plan, Table};
 use crate::result::{Relation, Type, Value};
 use crate::term::{BlockId, Cursor, EvalContext, Rows};
 
-/// A block with a join needs about as much stack as so many expressions.
+/// A block with a join needs about as much stack as this many expressions.
 const BLOCK_LEVELS: usize = 10;
 
 struct Run {

@@ -100,7 +100,7 @@ pub(crate) fn from_micros(micros: i64) -> Option<DateTime> {
     EPOCH.checked_add(SignedDuration::from_micros(micros)).ok()
 }
 
-/// The microseconds in the last of so many digits after the point.
+/// The resolution, in microseconds, of a time with `decimals` fractional digits.
 pub(crate) fn resolution(decimals: u8) -> i64 {
     10i64.pow(6u8.saturating_sub(decimals).into())
 }

@@ -46,9 +46,9 @@ enum Outcome {
     Lost(String),
 }
 
-/// Applies the binlogs up to `schema.at` to each table that the first copy has finished. Marks a
-/// table as obsolete instead if it is no longer selected, is quicker to copy again, or cannot
-/// catch up.
+/// Applies the binlogs up to `schema.at` to each table that the initial load has finished. Marks a
+/// table as obsolete instead if it is no longer selected, is quicker to copy again, or cannot catch
+/// up.
 pub(super) async fn advance_all(
     access: &Access,
     journal: &Journal,

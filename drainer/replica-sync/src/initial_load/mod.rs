@@ -51,7 +51,7 @@ pub(super) async fn prepare(access: &Access, journal: &Journal) -> Result<(), Fa
     Ok(())
 }
 
-/// Runs or resumes the first copy, and lets the replication begin at its snapshot.
+/// Runs or resumes the initial load, and lets the replication begin at its snapshot.
 pub(super) async fn run(access: &Access, journal: &Journal) -> Result<(), Failure> {
     let context = &access.context;
     while context.replication.members().is_empty() {
@@ -68,7 +68,7 @@ pub(super) async fn run(access: &Access, journal: &Journal) -> Result<(), Failur
     end(context, journal, &access.destination, snapshot).await
 }
 
-/// For a run that makes no first copy: checks that none is unfinished, and cleans up after one.
+/// For a run that makes no initial load: checks that none is unfinished, and cleans up after one.
 pub(super) async fn finish_earlier_run(
     context: &Context,
     journal: &Journal,

@@ -12,7 +12,7 @@ use binlog_upstream::{Failure, Schema, stores_rows};
 use crate::access::Access;
 use crate::journal::first::{Claim, Content, FirstCopy};
 
-/// What a first copy has to do.
+/// What an initial load has to do.
 #[derive(Default)]
 pub(super) struct CopyPlan<'a> {
     /// The objects that it must create.
@@ -104,7 +104,7 @@ fn content_of(access: &Access, object: &TableRef) -> Content {
     }
 }
 
-/// Whether the first copy writes rows into this object.
+/// Whether the initial load writes rows into this object.
 pub(super) fn gets_rows(access: &Access, object: &TableRef) -> bool {
     let rules = &access.context.settings.event_rules;
     stores_rows(&object) && !rules.keeps_rows_out_of(&object.schema, &object.table.name)

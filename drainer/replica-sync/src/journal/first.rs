@@ -19,7 +19,7 @@ pub(crate) struct FirstCopy {
     pub(crate) ended_catch_up: Option<CommitTs>,
 }
 
-/// An object of the destination that the first copy creates or fills.
+/// An object of the destination that the initial load creates or fills.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Claim {
     /// Its name in the source.

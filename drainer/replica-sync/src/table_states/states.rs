@@ -136,8 +136,8 @@ impl States {
                         state.refusal = None;
                     }
                 }
-                // The upkeep task saves this later. One save for each of many new tables would be
-                // too slow.
+                // The maintenance task saves this later. One save for each of many new tables would
+                // be too slow.
                 SchemaChange::CreateTable(table)
                     if is_new && table.table.kind == TableKind::Table && !table.table.temporary =>
                 {

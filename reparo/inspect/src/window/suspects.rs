@@ -9,9 +9,9 @@ use binlog_runner::read_events::{read_batches, track_doubts};
 use binlog_sink::Doubts;
 use binlog_types::{CommitTs, Doubt, DoubtCause, Range};
 
-/// Returns, for each of the sorted `starts`, the doubts with which a restore from there through
-/// `through` would end, the earliest first. Reads the DDLs of that range once. `recent` has the
-/// imports that go on after `through`.
+/// Returns, for each of the sorted `starts`, the suspect flags with which a restore from there
+/// through `through` would end, the earliest first. Reads the DDLs of that range once. `recent` has
+/// the imports that go on after `through`.
 pub(super) async fn find(
     feed: &RangeFeed,
     starts: &[CommitTs],

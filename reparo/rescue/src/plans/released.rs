@@ -131,7 +131,7 @@ fn part_of(text: &str) -> Part {
 mod tests {
     use super::*;
 
-    /// The plans after so many of the frozen writes.
+    /// The plans after the first `writes` frozen writes.
     fn frozen(writes: usize) -> Vec<Plan> {
         let text = include_str!("../../../../testdata/formats/rescue-1-undos.json");
         let rows: Vec<BTreeMap<String, String>> = serde_json::from_str(text).unwrap();

@@ -1,4 +1,4 @@
-//! Binlog files of the original drainer, restored as text.
+//! Binlog files of the Go drainer, restored as text.
 
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
 use binlog_runner::Context;

@@ -38,7 +38,7 @@ pub(super) struct LaterChanges {
     plan: UndoPlan,
     /// Selected tables that did not exist at the moment, by database and name.
     pub(super) created_tables: HashSet<(String, String)>,
-    /// Accepted gaps. Changes in them are not taken back.
+    /// Accepted gaps. Changes in them are not undone.
     pub(super) gaps: Vec<SourceGap>,
     /// See [`TableCopy::narrowed_columns`](super::TableCopy::narrowed_columns).
     pub(super) narrowed: BTreeSet<String>,

@@ -1,4 +1,4 @@
-//! Restores binlog files of the original drainer into a database.
+//! Restores binlog files of the Go drainer into a database.
 
 use binlog_testkit::{Comparison, Mariadb, SqlServer, assert_same, fixtures};
 

@@ -21,7 +21,7 @@ async fn replayed(fixture: &str, pumps: usize) -> System {
     system
 }
 
-/// Checks that each pump sends the same bytes as the original pump did.
+/// Checks that each pump sends the same bytes as the Go pump did.
 async fn assert_pulled(fixture: &str, system: &System) {
     let until = last_commit_ts(fixture) as i64;
     for (i, port) in system.ports().into_iter().enumerate() {

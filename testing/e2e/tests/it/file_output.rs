@@ -1,4 +1,4 @@
-//! Lets our drainer write binlog files, and compares them with those of the original drainer.
+//! Lets our drainer write binlog files, and compares them with those of the Go drainer.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::captures::shown_by_mariadb;
 use crate::change_feed::{LIMIT, capturing, contents, point};
 use crate::support::{Reparo, dump, last_commit_ts};
 
-/// The original also writes the values of virtual columns for these tables.
+/// The Go implementation also writes the values of virtual columns for these tables.
 const WITH_VIRTUAL_COLUMNS: [&str; 2] = ["gens", "jgen"];
 
 fn parts(dir: &Path) -> Vec<Part> {

@@ -1,4 +1,4 @@
-//! Restores binlog files into SQLite: those of the original drainer, and ours.
+//! Restores binlog files into SQLite: those of the Go drainer, and ours.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Restores from pumps of the original, and from the stores of killed pumps.
+//! Restores from pumps of the Go implementation, and from the stores of killed pumps.
 
 use std::process::Command;
 use std::time::Duration;
@@ -138,7 +138,7 @@ async fn the_store_of_a_killed_pump_completes_the_running_ones() {
     );
 }
 
-/// The binlogs that TiDB sent to the original pump are missing in our store.
+/// The binlogs that TiDB sent to the Go pump are missing in our store.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a server: ./dev test --all"]
 async fn a_restore_detects_the_time_in_which_an_original_pump_ran() {

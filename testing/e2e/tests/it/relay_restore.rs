@@ -1,4 +1,4 @@
-//! Reparo restores from a relay log, ours or the original's.
+//! Reparo restores from a relay log, ours or the Go implementation's.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -77,7 +77,7 @@ fn the_log_of_the_original_is_read_and_stays_as_it_is() {
     assert_eq!(files(relay_dir.path()), before);
 }
 
-/// The original's log does not say from which cluster it is.
+/// The Go implementation's log does not say from which cluster it is.
 #[test]
 #[ignore = "needs a server: ./dev test --all"]
 fn the_log_of_the_original_needs_a_new_name_for_each_database_in_a_tidb() {

@@ -1,4 +1,4 @@
-//! Checks the original's method `PullBinlogs`.
+//! Checks the Go implementation's method `PullBinlogs`.
 
 use std::time::Duration;
 

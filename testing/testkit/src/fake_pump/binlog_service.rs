@@ -1,4 +1,4 @@
-//! The original's service of the fake pump.
+//! The Go implementation's service of the fake pump.
 
 use std::ops::Bound;
 use std::pin::Pin;
@@ -19,7 +19,7 @@ use super::{FakePump, PumpState};
 /// While there are no transactions, a fake binlog is sent this often.
 const FAKE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A response to `PullBinlogs`, with all fields that the original sends.
+/// A response to `PullBinlogs`, with all fields that the Go implementation sends.
 pub(crate) fn answer(binlog: &Binlog) -> PullBinlogResp {
     let entity = Entity {
         pos: Some(Pos::default()),
@@ -35,7 +35,7 @@ pub(crate) fn fake(at: i64) -> Binlog {
     Binlog { tp: BinlogType::Rollback as i32, start_ts: at, commit_ts: at, ..Binlog::default() }
 }
 
-/// The original's error message.
+/// The Go implementation's error message.
 pub(crate) fn wrong_cluster(requested: u64, own: u64) -> Status {
     Status::unknown(format!("cluster ID are mismatch, {requested} vs {own}"))
 }
@@ -73,8 +73,8 @@ impl PumpState {
         Ok(newest.filter(|_| self.open.is_empty()))
     }
 
-    /// The first record after the record `after`, with a commit_ts up to `through`, in the
-    /// original's form.
+    /// The first record after the record `after`, with a commit_ts up to `through`, in the Go
+    /// implementation's form.
     fn next(&self, after: (u64, u64), through: u64) -> Option<Binlog> {
         let mut records = self.records.range((Bound::Excluded(after), Bound::Unbounded));
         let ((commit_ts, start_ts), body) =

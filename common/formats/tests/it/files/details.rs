@@ -67,8 +67,8 @@ fn read(dir: &Path, range: Range) -> Vec<Event> {
     parts.flat_map(|part| decoder.events(part).unwrap()).collect()
 }
 
-/// Removes what the original's format cannot hold: the binary form of JSON, and generated values of
-/// updated rows.
+/// Removes what the Go implementation's format cannot hold: the binary form of JSON, and generated
+/// values of updated rows.
 fn comparable(mut event: Event) -> Event {
     let Event::Transaction(transaction) = &mut event else { return event };
     for RowChange { table, kind } in &mut transaction.changes {

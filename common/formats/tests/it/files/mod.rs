@@ -1,4 +1,4 @@
-//! Reads captured files of the original drainer, and files with typical damage.
+//! Reads captured files of the Go drainer, and files with typical damage.
 
 mod bucket;
 mod bucket_writer;

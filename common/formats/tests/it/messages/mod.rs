@@ -1,5 +1,5 @@
-//! Compares our messages with those of the original drainer, and converts captured traffic there
-//! and back.
+//! Compares our messages with those of the Go drainer, and converts captured traffic there and
+//! back.
 
 mod fuzz;
 mod packer;
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use jiff::tz::{self, TimeZone};
 use prost::Message as _;
 
-/// The payloads of a relay log of the original.
+/// The payloads of a relay log of the Go implementation.
 fn relay_log(name: &str) -> Vec<Bytes> {
     let dir = tempfile::tempdir().unwrap();
     fixtures::unpack_drainer_files(name, dir.path()).unwrap();
@@ -29,7 +29,7 @@ fn relay_log(name: &str) -> Vec<Bytes> {
     payloads
 }
 
-/// The original's messages for the workload `types`, from a machine in [`shanghai`].
+/// The Go implementation's messages for the workload `types`, from a machine in [`shanghai`].
 fn types_messages() -> Vec<Bytes> {
     fixtures::kafka_messages("types/messages-shanghai").unwrap()
 }
@@ -38,7 +38,7 @@ fn shanghai() -> TimeZone {
     TimeZone::get("Asia/Shanghai").unwrap()
 }
 
-/// What the original reads of a message.
+/// What the Go implementation reads of a message.
 fn without_details(mut message: Binlog) -> Binlog {
     message.transaction_details = None;
     message.ddl_details = None;
@@ -89,7 +89,8 @@ fn transactions_of_the_original_are_written_back_with_the_same_bytes() {
     }
 }
 
-/// The captures and the original's messages come from different clusters with the same workloads.
+/// The captures and the Go implementation's messages come from different clusters with the same
+/// workloads.
 #[test]
 fn the_same_workload_gives_the_same_messages() {
     // The original writes other values of generated columns, for example NULL in each update.

@@ -1,4 +1,4 @@
-//! Compares the messages for Kafka with those of the original drainer.
+//! Compares the messages for Kafka with those of the Go drainer.
 
 use binlog_catalog::{Ddl, Event, Transaction};
 use binlog_formats::messages::message::Binlog;
@@ -38,9 +38,9 @@ fn transaction_and_ddl() -> (Event, Event) {
     (txn.unwrap().clone(), ddl.unwrap().clone())
 }
 
-/// Returns the offsets of the original's messages that the capture of the same workload does not
-/// give, in the same order and with the same bytes. Only the commit_ts may differ, because the
-/// clusters do.
+/// Returns the offsets of the Go implementation's messages that the capture of the same workload
+/// does not give, in the same order and with the same bytes. Only the commit_ts may differ, because
+/// the clusters do.
 fn differences(capture: &str, file: &str, zone: TimeZone) -> Vec<usize> {
     let without_commit_ts = |bytes: &[u8]| {
         assert_eq!(bytes[2], 0x10, "the key of commit_ts");

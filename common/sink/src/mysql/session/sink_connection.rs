@@ -8,7 +8,7 @@ use binlog_types::DoubtCause;
 use crate::doubts::Doubts;
 use crate::error::ErrorLocation;
 
-/// A connection to the destination, with the doubts of its sink.
+/// A connection to the destination, with the suspect flags of its sink.
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) inner: connection::Connection,
@@ -16,7 +16,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// A connection that writes no rows, and so has no doubts to share.
+    /// A connection that writes no rows, and so has no suspect flags to share.
     pub(crate) fn new(destination: &MySqlDestination) -> Self {
         Connection { inner: connection::Connection::new(destination), doubts: Doubts::default() }
     }

@@ -53,7 +53,7 @@ fn from_pumps(capture: &str) -> Vec<Transaction> {
     commits.into_iter().filter_map(transaction).collect()
 }
 
-/// The transactions in the binlog files that the original drainer wrote for a capture.
+/// The transactions in the binlog files that the Go drainer wrote for a capture.
 fn from_files(capture: &str) -> Vec<Transaction> {
     let dir = tempfile::tempdir().unwrap();
     fixtures::unpack_drainer_files(capture, dir.path()).unwrap();

@@ -302,7 +302,7 @@ impl ChangedTables {
         }
     }
 
-    /// Refuses a range that has the DROP which the user wants to take back.
+    /// Refuses a range that has the DROP which the user wants to undo.
     ///
     /// A DROP TABLE is allowed if the table's whole database was dropped after the stop. The user
     /// then wants that database back as it was at the stop, without the table.

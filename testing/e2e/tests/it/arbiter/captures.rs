@@ -1,4 +1,4 @@
-//! Applies the messages of the original drainer, and compares the destination with TiDB's tables.
+//! Applies the messages of the Go drainer, and compares the destination with TiDB's tables.
 
 use binlog_formats::messages::message::Binlog;
 use binlog_testkit::{Comparison, DatabaseContents, KafkaBroker, Mariadb, assert_same, fixtures};
@@ -39,7 +39,8 @@ async fn apply(name: &str, skipped: impl Fn(bool) -> Vec<usize>) -> [DatabaseCon
     ]
 }
 
-/// With its 16 workers, the original stops at keys that only a collation or a prefix makes equal.
+/// With its 16 workers, the Go implementation stops at keys that only a collation or a prefix makes
+/// equal.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a server: ./dev test --all"]
 async fn every_type() {
@@ -54,7 +55,7 @@ async fn every_type() {
     assert_same(&truth, &file, &sqlite::comparison());
 }
 
-/// The original stops at the RENAME into another database.
+/// The Go implementation stops at the RENAME into another database.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a server: ./dev test --all"]
 async fn every_ddl() {

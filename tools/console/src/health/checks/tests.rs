@@ -106,7 +106,7 @@ fn a_gap_is_a_problem_for_a_day() {
     }
 }
 
-/// Both pumps replaced the original's ten minutes ago.
+/// Both pumps replaced Go pumps ten minutes ago.
 fn moved() -> State {
     let mut state = healthy();
     for node in &mut state.pumps {
