@@ -129,7 +129,8 @@ impl Selection {
 pub(crate) enum SelectedRows {
     None,
     /// No rows, because counts are reported under the name at the time of the change, and the table
-    /// has a selected name only at another time. Used only when counting.
+    /// has a selected name only at another time. Used only when counting. Unlike `None`, it
+    /// prevents a block from being counted if the table changed near the time of that block.
     UnderOtherName,
     /// The rows whose keys have these hashes, and all rows of the transactions that a
     /// [`Lookup`](crate::Lookup) selects.
