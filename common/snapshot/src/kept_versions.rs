@@ -79,6 +79,11 @@ impl KeptVersions {
         });
         Ok((KeptVersions { renewal: Some(renewal) }, kept))
     }
+
+    /// Whether the hold is still being renewed. Only a panic ends the renewal.
+    pub fn is_renewing(&self) -> bool {
+        self.renewal.as_ref().is_some_and(|renewal| !renewal.is_finished())
+    }
 }
 
 impl Drop for KeptVersions {

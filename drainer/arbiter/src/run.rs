@@ -1,6 +1,7 @@
 //! Starts the parts of an arbiter in order, and stops them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::routing::get;
@@ -24,16 +25,23 @@ use crate::topic::Topic;
 /// How many batches may wait between the reader and the sink.
 const MAX_WAITING_BATCHES: usize = 4;
 
-/// Applies the topic until `stop` is cancelled, or something fails.
+const APPLY: &str = "apply";
+
+/// Applies the topic until `stop` is canceled or a task fails. The applier stops first and saves its
+/// checkpoint, then the Kafka reader, and the metrics are served until both have ended.
 pub(crate) async fn run(settings: Settings, stop: CancellationToken) -> Result<(), Error> {
     let settings = Arc::new(settings);
     let metrics = Arc::new(Metrics::new(SystemClock::handle())?);
     let mut tasks = Supervisor::new(Error::TaskCrashed);
     serve_metrics(&settings, &metrics, &mut tasks).await?;
+    tasks.spawn_fallible(APPLY, lock_and_apply(settings, metrics, stop.clone()));
     tokio::select! {
-        result = Box::pin(lock_and_apply(settings, metrics, stop)) => result,
-        _ = tasks.wait_for_failure() => tasks.finish().await,
+        biased;
+        () = stop.cancelled() => {}
+        _ = tasks.wait_for_failure() => stop.cancel(),
     }
+    tasks.join(APPLY, Duration::MAX).await;
+    tasks.finish().await
 }
 
 async fn lock_and_apply(

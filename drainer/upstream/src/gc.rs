@@ -42,7 +42,7 @@ enum SafePoint {
     Held {
         wanted: CommitTs,
         granted: CommitTs,
-        _renewal: KeptVersions,
+        renewal: KeptVersions,
     },
 }
 
@@ -95,7 +95,11 @@ impl GcHolds {
         let mut safe_point = self.safe_point.lock().await;
         match (self.leases.lowest(), &*safe_point) {
             (None, SafePoint::Absent) => Ok(()),
-            (Some(lowest), SafePoint::Held { wanted, .. }) if lowest == *wanted => Ok(()),
+            (Some(lowest), SafePoint::Held { wanted, renewal, .. })
+                if lowest == *wanted && renewal.is_renewing() =>
+            {
+                Ok(())
+            }
             (Some(lowest), _) => self.move_to(&mut safe_point, lowest).await.map(drop),
             (None, _) => {
                 *safe_point = SafePoint::Unknown;
@@ -117,7 +121,7 @@ impl GcHolds {
             KeptVersions::since(self.pd.clone(), self.service.clone(), wanted.ts(), HOLD_FOR)
                 .await?;
         let granted = granted.into();
-        *safe_point = SafePoint::Held { wanted, granted, _renewal: renewal };
+        *safe_point = SafePoint::Held { wanted, granted, renewal };
         Ok(granted)
     }
 }

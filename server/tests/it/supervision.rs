@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_testkit::{FakeCluster, Process, free_port};
+use binlog_testkit::{FakeCluster, Process, S3Server, free_port};
 
 use crate::harness::{Root, text};
 
@@ -50,6 +50,13 @@ fn a_panic_in_any_task_stops_the_pump() {
         let flags = ["-cluster-dir", &text(&root.cluster_dir()), "-metrics-addr", &gateway];
         assert_stops(&root, task, &flags);
     }
+}
+
+#[test]
+fn a_panic_in_the_archiver_stops_the_pump() {
+    let (root, s3) = (Root::new(), S3Server::start());
+    let flags = ["-cluster-dir", &text(&root.cluster_dir()), "-archive", &s3.url("pumps")];
+    assert_stops(&root, "archiver", &flags);
 }
 
 #[test]

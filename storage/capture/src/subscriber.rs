@@ -151,7 +151,7 @@ impl Subscriber {
         while let Some(action) = self.feed.next_action(now) {
             self.execute(action, now);
         }
-        while self.tasks.try_join_next().is_some() {}
+        reap(&mut self.tasks);
         Ok(())
     }
 
@@ -269,4 +269,36 @@ fn claim_warning(warned_at: &mut Option<Instant>) -> bool {
         *warned_at = Some(Instant::now());
     }
     is_due
+}
+
+/// Removes the tasks that have ended, and propagates a panic. The feed would otherwise wait forever
+/// for that task's result, and the resolved ts would stop advancing.
+fn reap(tasks: &mut JoinSet<()>) {
+    while let Some(end) = tasks.try_join_next() {
+        if let Err(Ok(panic)) = end.map_err(tokio::task::JoinError::try_into_panic) {
+            std::panic::resume_unwind(panic);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn reap_all(mut tasks: JoinSet<()>) {
+        while !tasks.is_empty() {
+            tokio::task::yield_now().await;
+            reap(&mut tasks);
+        }
+    }
+
+    #[tokio::test]
+    #[should_panic = "a bug in a stream"]
+    async fn the_panic_of_a_task_reaches_the_capture_task() {
+        let mut tasks = JoinSet::new();
+        // A stream that is closed on purpose is aborted, which is not a failure.
+        tasks.spawn(std::future::pending()).abort();
+        tasks.spawn(async { panic!("a bug in a stream") });
+        reap_all(tasks).await;
+    }
 }

@@ -195,11 +195,13 @@ impl TikvSchema {
     /// The history for a reader that has all versions up to `after`.
     fn history_after(&self, after: SchemaVersion, start: SchemaStart) -> CachedHistory {
         let mut task = self.follower_task.lock();
-        let can_serve =
-            |task: &FollowerTask| after >= task.history.0.needed.lock().delivered_through;
+        let can_serve = |follower: &FollowerTask| {
+            !follower.task.is_finished()
+                && after >= follower.history.0.needed.lock().delivered_through
+        };
         if !task.as_ref().is_some_and(can_serve) {
             // The first reader needs a new task, and so does one that needs versions that were
-            // dropped already.
+            // dropped already. A task that has panicked is replaced, too.
             *task = Some(self.spawn_follower(start));
         }
         let history = task.get_or_insert_with(|| self.spawn_follower(start)).history.clone();
@@ -319,6 +321,25 @@ mod tests {
     use binlog_types::CommitTs;
 
     use super::*;
+
+    #[tokio::test]
+    #[ignore = "needs a server: ./dev test --all"]
+    async fn a_follower_that_has_died_is_replaced() {
+        let cluster = binlog_testkit::FakeCluster::start().unwrap();
+        let pd = PdClient::connect(&[cluster.url()], &Default::default()).await.unwrap();
+        let schema = TikvSchema::new(pd, binlog_types::SystemClock::handle());
+        let start = SchemaStart { version: SchemaVersion(0), ts: CommitTs::ZERO };
+        let history = || schema.history_after(SchemaVersion(0), start).0;
+        let first = history();
+        assert!(Arc::ptr_eq(&first, &history()));
+
+        let task = schema.follower_task.lock().as_ref().unwrap().task.abort_handle();
+        task.abort();
+        while !task.is_finished() {
+            tokio::task::yield_now().await;
+        }
+        assert!(!Arc::ptr_eq(&first, &history()));
+    }
 
     fn object(kind: ObjectKind, id: i64, version: i64) -> SchemaObject {
         let finished_ts = version as u64 * 10;

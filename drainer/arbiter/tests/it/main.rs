@@ -13,20 +13,22 @@ fn a_start_without_a_topic_fails_with_the_words_of_the_original() {
 }
 
 #[test]
-fn a_panic_in_the_metrics_server_stops_the_arbiter() {
+fn a_panic_in_any_task_stops_the_arbiter() {
     let dir = tempfile::tempdir().unwrap();
     // Nothing listens at these ports, so the arbiter keeps waiting for its downstream.
-    let [own, kafka, downstream] = [(); 3].map(|()| binlog_testkit::free_port());
+    let [own, kafka, downstream, gateway] = [(); 4].map(|()| binlog_testkit::free_port());
     let config = dir.path().join("arbiter.toml");
     let options = format!(
         "addr = \"127.0.0.1:{own}\"\n[up]\ntopic = \"t\"\nkafka-addrs = \"127.0.0.1:{kafka}\"\n\
          [down]\nhost = \"127.0.0.1\"\nport = {downstream}\n"
     );
     std::fs::write(&config, options).unwrap();
-    let mut arbiter = Command::new(env!("CARGO_BIN_EXE_arbiter"));
-    let arbiter = arbiter.arg("-config").arg(config).env("BINLOG_TEST_PANIC_IN_TASK", "serve");
-    let output = arbiter.output().unwrap();
-    let log = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{log}");
-    assert!(log.contains("the arbiter's serve task has crashed"), "{log}");
+    for task in ["serve", "metrics push", "apply"] {
+        let mut arbiter = Command::new(env!("CARGO_BIN_EXE_arbiter"));
+        arbiter.arg("-config").arg(&config).arg(format!("-metrics.addr=127.0.0.1:{gateway}"));
+        let output = arbiter.env("BINLOG_TEST_PANIC_IN_TASK", task).output().unwrap();
+        let log = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{log}");
+        assert!(log.contains(&format!("the arbiter's {task} task has crashed")), "{log}");
+    }
 }
