@@ -10,7 +10,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use prost::encoding::encode_varint;
 use rand::rngs::SmallRng;
-use rand::{RngExt as _, Rng as _, SeedableRng as _};
+use rand::{Rng as _, RngExt as _, SeedableRng as _};
 
 /// The flags that precede a value in TiDB's row format 1.
 const VARINT: u8 = 0x08;

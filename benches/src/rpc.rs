@@ -49,7 +49,7 @@ impl WallOracle {
         let now = Ts::compose(self.clock.unix_millis() + Self::AHEAD_MILLIS, 0).raw();
         let next = |last: u64| now.max(last + 1);
         let before =
-            self.last.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |last| Some(next(last)));
+            self.last.try_update(Ordering::SeqCst, Ordering::SeqCst, |last| Some(next(last)));
         next(before.unwrap_or_else(|last| last))
     }
 }

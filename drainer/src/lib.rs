@@ -42,12 +42,12 @@ mod mysql_port;
 mod process;
 mod reader_state;
 mod relay;
+mod replica_sync_context;
 mod replication;
 mod restarts;
 mod run;
 mod serving;
 mod settings;
-mod upkeep_context;
 
 pub use binlog_filter::{FilterRule, MigrateRule, Route, SourceName};
 pub use error::Error;

@@ -25,7 +25,7 @@ use crate::replication::{fetch, halt, imports};
 use crate::serving::{listener, report};
 use crate::settings::checked::Settings;
 use crate::settings::destination::Output;
-use crate::{Config, Error, mysql_port, relay, upkeep_context};
+use crate::{Config, Error, mysql_port, relay, replica_sync_context};
 
 /// The maximum number of decoded batches queued between the fetch and apply tasks. The memory
 /// budget also limits them.
@@ -300,7 +300,7 @@ impl Drainer {
         let finish =
             self.context.node.finish(self.context.kept_position(), self.context.approximate_now());
         // If PD does not respond, the hold on TiKV's GC expires by itself.
-        let release = timeout(CLOSE_TIMEOUT, upkeep_context::release_gc(&self.context));
+        let release = timeout(CLOSE_TIMEOUT, replica_sync_context::release_gc(&self.context));
         let (finished, _) = tokio::join!(timeout(CLOSE_TIMEOUT, finish), release);
         if finished.is_err() {
             tracing::error!(

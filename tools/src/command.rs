@@ -42,7 +42,7 @@ pub(crate) struct SourceFlags {
     store: Vec<PathBuf>,
 }
 
-/// The flags of `tools dump-range`.
+/// The flags of `binlog-tools dump-range`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub(crate) struct DumpFlags {

@@ -36,7 +36,7 @@ pub fn run_as_called(mut command_line: impl Iterator<Item = OsString>) -> ExitCo
 /// Runs one command of `tools`, and returns the exit code of the process. `args` is the command
 /// line without the program's name.
 ///
-/// `tools pump …` runs the pump, and likewise for `drainer`, `arbiter`, `reparo` and `binlogctl`.
+/// `binlog-tools pump …` runs the pump, and likewise for `drainer`, `arbiter`, `reparo` and `binlogctl`.
 /// The playground therefore needs only one executable, and building it takes only one link step.
 pub fn main(mut args: Vec<OsString>) -> ExitCode {
     binlog_cli::prevent_core_dumps();

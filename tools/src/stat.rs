@@ -1,4 +1,4 @@
-//! `tools stat`: shows what each pump holds.
+//! `binlog-tools stat`: shows what each pump holds.
 
 use std::path::PathBuf;
 

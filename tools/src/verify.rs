@@ -1,4 +1,4 @@
-//! `tools verify`: checks stores for corrupt and missing binlogs.
+//! `binlog-tools verify`: checks stores for corrupt and missing binlogs.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `tools workload`: writes random transactions to the pumps of a cluster without TiDB.
+//! `binlog-tools workload`: writes random transactions to the pumps of a cluster without TiDB.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use crate::stdout;
 
-/// The options of `tools workload`.
+/// The options of `binlog-tools workload`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct WorkloadOptions {

@@ -224,7 +224,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let mut skipped = 0;
     let mut slowest = Duration::ZERO;
     let mut longest = Duration::ZERO;
-    for row in samples.choose_multiple(&mut rng, LOOKUPS) {
+    for row in samples.sample(&mut rng, LOOKUPS) {
         let (row_read, row_skipped, found_after, elapsed) = look_up(&store, &directory, *row)?;
         read += row_read;
         skipped += row_skipped;

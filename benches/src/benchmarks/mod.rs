@@ -171,10 +171,10 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "restore-net-inserts", run: drain::restore_net_inserts, baseline: None,
         about: "like restore-net, but the range inserts --num rows" },
     Benchmark { name: "undo", run: drain::undo, baseline: None,
-        about: "reparo takes back an UPDATE of --num rows by column, beside a writer; then a raw \
+        about: "reparo reverts an UPDATE of --num rows by column, beside a writer; then a raw \
                 loader writes the same rows" },
     Benchmark { name: "undo-column", run: growth::dropped_column, baseline: None,
-        about: "reparo takes back DROP COLUMN in the real cluster in $BINLOG_CLUSTER; with a tenth \
+        about: "reparo reverts DROP COLUMN in the real cluster in $BINLOG_CLUSTER; with a tenth \
                 of --num rows, then with all" },
     Benchmark { name: "rescue", run: rescue::run, baseline: None,
         about: "a loop deletes --num rows in that cluster, and rescue brings them back: a tenth, \

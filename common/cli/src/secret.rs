@@ -1,7 +1,7 @@
 //! Encrypts passwords in configuration files, in the format of the Go implementation: `base64(IV ‖
 //! '@' ‖ AES-CFB(text))`.
 
-use aes::cipher::{AsyncStreamCipher as _, KeyIvInit as _};
+use aes::cipher::KeyIvInit as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
@@ -37,19 +37,12 @@ pub enum SecretError {
 /// [`SecretError::InvalidKey`] if the variable is not a key in hex.
 pub fn secret_key(env: impl Fn(&str) -> Option<String>) -> Result<SecretKey, SecretError> {
     let configured = env("BINLOG_SECRET_KEY").filter(|k| !k.is_empty());
-    let bytes =
-        decode_hex(configured.as_deref().unwrap_or(DEFAULT_KEY)).ok_or(SecretError::InvalidKey)?;
+    let bytes = hex::decode(configured.as_deref().unwrap_or(DEFAULT_KEY))
+        .map_err(|_| SecretError::InvalidKey)?;
     if !matches!(bytes.len(), 16 | 24 | 32) {
         return Err(SecretError::InvalidKey);
     }
     Ok(SecretKey { bytes, is_default: configured.is_none() })
-}
-
-fn decode_hex(text: &str) -> Option<Vec<u8>> {
-    if !text.is_ascii() || !text.len().is_multiple_of(2) {
-        return None;
-    }
-    (0..text.len()).step_by(2).map(|i| u8::from_str_radix(text.get(i..i + 2)?, 16).ok()).collect()
 }
 
 impl std::fmt::Debug for SecretKey {

@@ -26,6 +26,12 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
 use self::allowed::AllowedNames;
 pub use self::stream::{Caller, Connection};
 
+/// The algorithms of all TLS connections.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but AWS-LC is slow to build")]
+pub fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
+
 /// Why the TLS settings cannot be used.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("tls config error: {0}")]
@@ -62,7 +68,7 @@ impl Handshake {
             }
             return Ok(Handshake { tls: None, allowed_names: None });
         }
-        let provider = Arc::new(ring::default_provider());
+        let provider = crypto_provider();
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
             .map_err(tls_error)?;
@@ -220,7 +226,7 @@ pub fn check(security: &TlsConfig) -> Result<(), TlsError> {
 /// # Errors
 /// When a file cannot be used.
 pub fn http_client_config(security: &TlsConfig) -> Result<ClientConfig, TlsError> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let builder = ClientConfig::builder_with_provider(crypto_provider())
         .with_safe_default_protocol_versions()
         .map_err(tls_error)?
         .with_root_certificates(read_authorities(&security.ssl_ca)?);

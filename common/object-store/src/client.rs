@@ -14,6 +14,7 @@ const REQUEST_TIMEOUT: &str = "60s";
 
 pub(crate) fn connect(url: &BucketUrl) -> Result<Arc<dyn ObjectStore>, Error> {
     // Installing fails if the program has already chosen a crypto provider, which is fine.
+    #[expect(deprecated, reason = "as in `binlog_cli::tls::crypto_provider`")]
     let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
     let backoff = BackoffConfig {
         init_backoff: Duration::from_millis(50),

@@ -202,7 +202,7 @@ mod tests {
             let joined = Binlog {
                 tp: BinlogType::Commit as i32,
                 commit_ts: 454_044_713_247_703_041,
-                prewrite_key: key.clone(),
+                prewrite_key: key,
                 ..p.clone()
             };
             let body = prewrite_body(&p).encode_to_vec();

@@ -110,9 +110,9 @@ impl Gauges<'_> {
     fn add_first_copy(&self, copy: Option<FirstCopyProgress>) -> Result<(), prometheus::Error> {
         let FirstCopyProgress { rows, expected_rows, .. } = copy.unwrap_or_default();
         for (name, help, value) in [
-            ("running", "1 until the first copy is complete.", u64::from(copy.is_some())),
-            ("rows", "The rows that the running first copy has written.", rows),
-            ("expected_rows", "TiDB's estimate of all rows of that copy.", expected_rows),
+            ("running", "1 until the initial load is complete.", u64::from(copy.is_some())),
+            ("rows", "The rows that the running initial load has written.", rows),
+            ("expected_rows", "TiDB's estimate of all rows of that load.", expected_rows),
         ] {
             let name = format!("binlog_drainer_first_copy_{name}");
             let family = self.register(&name, help, &["kind", "node_id"])?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::response::Response;
 use binlog_cluster::NodeState;
 use binlog_types::{ByteSize, CommitTs, Ts, utc};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::mysql_port::{ClientReport, ClientState, MysqlPortReport};
 use crate::page::{Link, Page, Tone, badge, facts, meter, refreshing};
@@ -35,7 +35,7 @@ impl Report {
         page.respond(&refreshing(&self.content(), &timeout_notice, REFRESH_TIMEOUT))
     }
 
-    fn content(&self) -> Markup {
+    fn content(&self) -> Html {
         let state_tone = if self.state == NodeState::Online { Tone::Good } else { Tone::Warning };
         html! {
             h1 {
@@ -52,7 +52,7 @@ impl Report {
         }
     }
 
-    fn pump_sections(&self, pump: &PumpReport) -> Markup {
+    fn pump_sections(&self, pump: &PumpReport) -> Html {
         let source = match (pump.captures, pump.is_ready) {
             (true, _) => html! { "captured from TiKV" },
             (false, true) => badge(Tone::Good, "accepted"),
@@ -110,7 +110,7 @@ impl Report {
         }
     }
 
-    fn drainer_sections(&self, drainer: &DrainerReport) -> Markup {
+    fn drainer_sections(&self, drainer: &DrainerReport) -> Html {
         let destination = vec![
             ("Writes to", html! { (drainer.destination) }),
             ("Accepted gaps", gap_count(&drainer.gaps)),
@@ -175,7 +175,7 @@ impl Report {
         }
     }
 
-    fn client_table(&self, port: &MysqlPortReport) -> Markup {
+    fn client_table(&self, port: &MysqlPortReport) -> Html {
         html! {
             h2 { "MySQL clients" }
             @if port.clients.is_empty() { p.dim { "None." } } @else {
@@ -195,7 +195,7 @@ impl Report {
         }
     }
 
-    fn client_row(&self, client: &ClientReport) -> Markup {
+    fn client_row(&self, client: &ClientReport) -> Html {
         let state_time = duration_text(Duration::from_secs(client.state_seconds));
         html! {
             tr {
@@ -229,12 +229,7 @@ impl Report {
         }
     }
 
-    fn cards(
-        &self,
-        progress: Vec<(&str, Markup)>,
-        title: &str,
-        more: Vec<(&str, Markup)>,
-    ) -> Markup {
+    fn cards(&self, progress: Vec<(&str, Html)>, title: &str, more: Vec<(&str, Html)>) -> Html {
         html! {
             div.cards {
                 section.card { h3 { "Progress" } (facts(progress)) }
@@ -250,7 +245,7 @@ impl Report {
         }
     }
 
-    fn position_facts(&self, name: &'static str) -> [(&'static str, Markup); 3] {
+    fn position_facts(&self, name: &'static str) -> [(&'static str, Html); 3] {
         [
             ("Lag", self.lag(self.position)),
             (name, time(self.position)),
@@ -258,12 +253,12 @@ impl Report {
         ]
     }
 
-    fn lag(&self, position: CommitTs) -> Markup {
+    fn lag(&self, position: CommitTs) -> Html {
         let is_late = position > CommitTs::ZERO && self.age(position) > MAX_LAG;
         html! { (self.age_text(position)) @if is_late { " " (badge(Tone::Warning, "behind")) } }
     }
 
-    fn age_text(&self, ts: CommitTs) -> Markup {
+    fn age_text(&self, ts: CommitTs) -> Html {
         html! { @if ts == CommitTs::ZERO { "not known" } @else { (duration_text(self.age(ts))) } }
     }
 }
@@ -279,7 +274,7 @@ fn table_status(table: &TableReport) -> &str {
     table.advice.as_deref().or(table.problem.as_deref()).unwrap_or_default()
 }
 
-fn disk(disk: &Disk) -> Markup {
+fn disk(disk: &Disk) -> Html {
     let available = disk.space.available;
     let capacity = disk.space.capacity;
     let (tone, note) = match disk.room() {
@@ -303,7 +298,7 @@ fn disk(disk: &Disk) -> Markup {
     html! { (facts(lines)) (meter(tone, 1.0 - available as f64 / capacity.max(1) as f64)) }
 }
 
-fn gap_count(gaps: &GapList) -> Markup {
+fn gap_count(gaps: &GapList) -> Html {
     html! {
         @if gaps.count == 0 {
             "none"
@@ -313,7 +308,7 @@ fn gap_count(gaps: &GapList) -> Markup {
     }
 }
 
-fn gap_table(title: &str, gaps: &GapList) -> Markup {
+fn gap_table(title: &str, gaps: &GapList) -> Html {
     html! {
         @if gaps.count > 0 {
             h2 {
@@ -346,7 +341,7 @@ fn gap_table(title: &str, gaps: &GapList) -> Markup {
     }
 }
 
-fn time(ts: CommitTs) -> Markup {
+fn time(ts: CommitTs) -> Html {
     html! { @if ts == CommitTs::ZERO { "none yet" } @else { (utc(ts.ts())) } }
 }
 

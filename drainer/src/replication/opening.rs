@@ -12,10 +12,10 @@ use crate::Error;
 use crate::context::Context;
 use crate::membership::registrar;
 use crate::relay::{self, Blocking, run_blocking};
+use crate::replica_sync_context::replica_sync_context;
 use crate::replication::first_start;
 use crate::settings::destination::Output;
 use crate::settings::kafka;
-use crate::upkeep_context::upkeep_context;
 
 /// What [`open_sink`] returns.
 pub(crate) struct OpenSink {
@@ -50,12 +50,12 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
             Sink::open_topic(topic, &options).await
         }
     };
-    let upkeep_context = upkeep_context(context);
+    let replica_sync_context = replica_sync_context(context);
     let mut sink = match sink {
         Ok(sink) => sink,
         Err(error) => {
-            if let Some(upkeep_context) = &upkeep_context
-                && let Some(diagnosis) = diagnose_open_failure(upkeep_context).await
+            if let Some(replica_sync_context) = &replica_sync_context
+                && let Some(diagnosis) = diagnose_open_failure(replica_sync_context).await
             {
                 return Err(diagnosis.into());
             }
@@ -77,13 +77,14 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
             there is a checkpoint");
     }
     let mut upkeep = None;
-    if let Some(upkeep_context) = &upkeep_context {
-        let database = &upkeep_context.settings.destination;
+    if let Some(replica_sync_context) = &replica_sync_context {
+        let database = &replica_sync_context.settings.destination;
         let partly_applied = sink.partly_applied().map(|record| record.commit_ts);
         if context.reader_state.note_selection(&settings.selection_text, partly_applied)? {
             sink.distrust_row_progress();
         }
-        upkeep = Upkeep::open(upkeep_context, checkpoint.map(|saved| saved.commit_ts)).await?;
+        upkeep =
+            Upkeep::open(replica_sync_context, checkpoint.map(|saved| saved.commit_ts)).await?;
         if checkpoint.is_none() && settings.initial_commit_ts.is_none() && !settings.copies_first()
         {
             registrar::check_first_start(context).await?;

@@ -17,8 +17,8 @@ use binlog_upstream::Failure;
 use serde::Serialize;
 
 use crate::context::Context;
+use crate::replica_sync_context::replica_sync_context;
 use crate::serving::{consistency, report};
-use crate::upkeep_context::upkeep_context;
 
 type ArcContext = Arc<Context>;
 
@@ -256,14 +256,14 @@ async fn tables(State(context): State<ArcContext>) -> Response {
 }
 
 async fn copy(State(context): State<ArcContext>, Path(table): Path<String>) -> Response {
-    let Some(context) = upkeep_context(&context) else {
+    let Some(context) = replica_sync_context(&context) else {
         return request_response("copy", Err(requests::needs_source()));
     };
     request_response("copy", requests::copy(&context, &table).await)
 }
 
 async fn compare(State(context): State<ArcContext>, table: Option<Path<String>>) -> Response {
-    let Some(context) = upkeep_context(&context) else {
+    let Some(context) = replica_sync_context(&context) else {
         return request_response("comparison", Err(requests::needs_source()));
     };
     request_response(
@@ -274,7 +274,7 @@ async fn compare(State(context): State<ArcContext>, table: Option<Path<String>>)
 
 async fn cancel(State(context): State<ArcContext>, table: Option<Path<String>>) -> Response {
     let table = table.as_ref().map(|table| table.as_str());
-    let Some(context) = upkeep_context(&context) else {
+    let Some(context) = replica_sync_context(&context) else {
         return request_response("cancellation", Err(requests::needs_source()));
     };
     request_response("cancellation", requests::cancel(&context, table))

@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
+use sqlparser::ast::{BinaryOperator, Expr, InTarget, UnaryOperator, Value};
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
@@ -60,7 +60,7 @@ fn parse_node(expr: &Expr, depth: usize) -> Result<Node, String> {
         Expr::UnaryOp { op: UnaryOperator::Not | UnaryOperator::BangNot, expr } => {
             Node::Not(Box::new(parse_inner(expr)?))
         }
-        Expr::InList { expr, list, negated } => {
+        Expr::In { expr, target: InTarget::List(list), negated, global: false } => {
             let list = list.iter().map(parse_operand).collect::<Result<_, _>>()?;
             negate(*negated, Node::In(parse_operand(expr)?, list))
         }

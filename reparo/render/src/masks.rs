@@ -274,10 +274,7 @@ mod tests {
         }
         assert!(some.hides(Some("x"), "y", "password") && !some.hides(Some("x"), "users", "email"));
         for bad in ["email", "shop.users", "a.b.c.d", "shop..email", "a.b.~("] {
-            assert!(
-                masks(&[bad], &[]).unwrap_err().to_string().contains("DB.TABLE.COLUMN"),
-                "{bad}"
-            );
+            assert!(masks(&[bad], &[]).unwrap_err().contains("DB.TABLE.COLUMN"), "{bad}");
         }
     }
 

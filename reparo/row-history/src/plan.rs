@@ -140,7 +140,7 @@ impl Plan {
         for record in &self.transactions {
             digest.update(format!("{}-{} ", record.commit_ts, record.start_ts));
         }
-        self.id += &format!("-with-{:.12x}", digest.finalize());
+        self.id += &format!("-with-{}", hex::encode(&digest.finalize()[..6]));
     }
 }
 

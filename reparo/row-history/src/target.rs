@@ -56,7 +56,7 @@ pub struct Target {
     pub follows_parent: bool,
     /// The row exists only because the table was mistakenly dropped and reloaded, for example from
     /// a dump. The dropped table did not contain it.
-    pub is_only_loaded: bool,
+    pub exists_only_in_reload: bool,
     /// One of its mistakes is among [`Plan::inferred`](crate::Plan::inferred).
     pub is_inferred: bool,
     /// Rows with a common link may be the halves of an update: a delete of the old row and an
@@ -193,7 +193,7 @@ impl Target {
             reset_numbers: BTreeSet::new(),
             stale_columns: Vec::new(),
             follows_parent: false,
-            is_only_loaded: false,
+            exists_only_in_reload: false,
             is_inferred: false,
             links: Vec::new(),
             plans: PlanSet::new(),
@@ -220,7 +220,7 @@ impl Target {
     }
 
     /// Why the row still contains a mistake after the rescue, or `None` if it does not.
-    pub fn why_left(&self) -> Option<String> {
+    pub fn why_not_restored(&self) -> Option<String> {
         match &self.fate {
             Fate::Left(obstacle) => Some(obstacle.to_string()),
             _ => self.conflict.as_ref().map(ToString::to_string),

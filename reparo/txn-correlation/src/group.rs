@@ -173,7 +173,7 @@ pub(crate) fn digest(records: &[RecordId]) -> String {
         hasher.update(record.commit_ts.raw().to_be_bytes());
         hasher.update(record.start_ts.raw().to_be_bytes());
     }
-    format!("{:.8x}", hasher.finalize())
+    hex::encode(&hasher.finalize()[..4])
 }
 
 impl fmt::Display for Reason {

@@ -116,6 +116,7 @@ impl Authority {
         let own = self.issue("server", "server")?;
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(self.ca())?)?;
+        #[expect(deprecated, reason = "as in `binlog_cli::tls::crypto_provider`")]
         let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
         let clients =
             WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider))

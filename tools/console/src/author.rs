@@ -2,11 +2,11 @@
 //! out.
 
 use binlog_inspect::{Authorship, LoggedStatement};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::{parts, text};
 
-pub(crate) fn describe(author: &Authorship) -> Markup {
+pub(crate) fn describe(author: &Authorship) -> Html {
     match author {
         Authorship::Logged(statements) => html! {
             div.author {
@@ -31,7 +31,7 @@ pub(crate) fn describe(author: &Authorship) -> Markup {
     }
 }
 
-fn entry(LoggedStatement { user, host, statement, .. }: &LoggedStatement) -> Markup {
+fn entry(LoggedStatement { user, host, statement, .. }: &LoggedStatement) -> Html {
     // Text from right to left must not reorder its neighbours.
     html! {
         p { strong { bdi { (user) } "@" bdi { (host) } } " ran " code { bdi { (statement) } } }

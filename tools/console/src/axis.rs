@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use binlog_inspect::{end_of_interval, start_of_interval};
 use binlog_types::{CommitTs, Range, Ts};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::text;
 
@@ -111,7 +111,7 @@ impl Axis {
     }
 
     /// Labels some borders of columns with their times.
-    pub(crate) fn labels(&self) -> Markup {
+    pub(crate) fn labels(&self) -> Html {
         let (start, end) = self.ends();
         let length = round_up_to_step(
             ((end - start) / 1000).div_ceil(MAX_LABELS).max(self.interval.as_secs()),

@@ -5,7 +5,7 @@ use binlog_catalog::sql::backtick;
 use binlog_catalog::{Column, Row, RowChange, Transaction, Value};
 use binlog_render::{hex, images, shown};
 use binlog_types::{ByteSize, CommitTs, HIDDEN_VALUE, StartTs};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::scope::Scope;
 
@@ -23,7 +23,7 @@ pub(crate) struct Change {
     pub(crate) key: Option<Key>,
     table: String,
     columns: Vec<String>,
-    cells: Markup,
+    cells: Html,
 }
 
 /// Selects one row.
@@ -71,7 +71,7 @@ impl Change {
     }
 }
 
-fn render_value(value: Option<&Value>, column: &Column) -> Markup {
+fn render_value(value: Option<&Value>, column: &Column) -> Html {
     let (text, bytes) = match value {
         None => return html! { i.dim { "absent" } },
         Some(Value::Null) => return html! { i.dim { "NULL" } },
@@ -144,7 +144,7 @@ impl Key {
 
 /// Renders the changes, with a new HTML table wherever the table name or the columns differ from
 /// the previous change. `lead` renders the first cell of each line.
-pub(crate) fn tables(changes: &[Change], lead: impl Fn(&Change) -> Markup) -> Markup {
+pub(crate) fn tables(changes: &[Change], lead: impl Fn(&Change) -> Html) -> Html {
     html! {
         @for group in changes.chunk_by(|a, b| a.table == b.table && a.columns == b.columns) {
             h2 { code { (group[0].table) } }

@@ -7,7 +7,7 @@ use binlog_inspect::Window;
 use binlog_range::RangeSettings;
 use binlog_status_page::page::Tone;
 use binlog_types::{CommitTs, Range};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::command::Command;
 use crate::console::Console;
@@ -98,7 +98,7 @@ impl Extent {
     }
 
     /// Renders a warning if `range` reaches the end of the extent, and the pumps lag.
-    pub(crate) fn warning(&self, range: Range) -> Markup {
+    pub(crate) fn warning(&self, range: Range) -> Html {
         html! {
             @if range.through == self.range.through && self.lag > MAX_LAG {
                 (notice(Tone::Warning, html! {

@@ -6,7 +6,7 @@ use binlog_anomaly::{Accident, AccidentKind, Undone};
 use binlog_inspect::{Activity, TransactionSummary, UpdateGroup};
 use binlog_status_page::page::Tone;
 use binlog_types::CommitTs;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::axis::Axis;
 use crate::console::Console;
@@ -21,11 +21,11 @@ const MAX_SHOWN: usize = 12;
 struct Finding {
     tone: Tone,
     at: CommitTs,
-    what: Markup,
+    what: Html,
     detail: String,
-    links: Markup,
+    links: Html,
     /// What stands below the first line.
-    body: Option<Markup>,
+    body: Option<Html>,
 }
 
 /// Lists the findings, the newest first. Small deletes and undone accidents come last.
@@ -35,7 +35,7 @@ pub(crate) fn list(
     peaks: &[Peak<'_>],
     axis: &Axis,
     scope: &Scope,
-) -> Markup {
+) -> Html {
     let mut findings = Vec::new();
     // A rescue does not read binlog files.
     let is_files = console.settings.window.range.source.is_files();
@@ -70,7 +70,7 @@ pub(crate) fn list(
     }
 }
 
-fn items(findings: &[Finding]) -> Markup {
+fn items(findings: &[Finding]) -> Html {
     html! {
         ul.findings {
             @for Finding { tone, at, what, detail, links, body } in findings {
@@ -154,7 +154,7 @@ fn incident_finding(
     finding.with_state(found.undone)
 }
 
-fn accident_finding(accident: &Accident, activity: &Activity, links: Markup) -> Finding {
+fn accident_finding(accident: &Accident, activity: &Activity, links: Html) -> Finding {
     let Accident { record, kind, table, rows, usual_rows, statement, undone } = accident;
     let what = if kind.can_be_undone() {
         html! { (text::count(*rows, kind.name())) " in " code { (table) } }
@@ -179,7 +179,7 @@ fn accident_links(
     accident: &Accident,
     activity: &Activity,
     scope: &Scope,
-) -> Markup {
+) -> Html {
     let commit_ts = accident.record.commit_ts;
     let start_ts = accident.record.start_ts;
     if accident.kind.can_be_undone() {
@@ -267,7 +267,7 @@ fn peak_finding(peak: &Peak<'_>, axis: &Axis, scope: &Scope) -> Finding {
 }
 
 /// Links to the rows and to the undo of a whole transaction. `scope` is the current page's.
-pub(crate) fn transaction_links(transaction: &TransactionSummary, scope: &Scope) -> Markup {
+pub(crate) fn transaction_links(transaction: &TransactionSummary, scope: &Scope) -> Html {
     let rows = Scope::of_transaction(transaction.commit_ts, transaction.start_ts);
     // With a filter, the page does not know all tables of the transaction, such as the tables that
     // its cascades changed.

@@ -4,7 +4,7 @@ use binlog_anomaly::Undone;
 use binlog_hints::common_flags::table_argument;
 use binlog_inspect::{Activity, UpdateGroup};
 use binlog_status_page::page::{Tone, badge};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::scope::{MAX_LINKED_TRANSACTIONS, Scope};
 use crate::text;
@@ -24,7 +24,7 @@ pub(crate) fn scope_of(group: &UpdateGroup) -> Scope {
 
 /// Links to the undo of `group`. Changed columns cannot select the rows of cascades, so there the
 /// link names the transactions. If they are too many, the page of the undo says what it leaves out.
-pub(crate) fn undo_link(group: &UpdateGroup, activity: &Activity, class: Option<&str>) -> Markup {
+pub(crate) fn undo_link(group: &UpdateGroup, activity: &Activity, class: Option<&str>) -> Html {
     match activity.cascade_of(group) {
         Some((tables, records)) if records.len() <= MAX_LINKED_TRANSACTIONS => {
             let tables: Vec<String> = tables.iter().map(|name| table_argument(name)).collect();
@@ -40,7 +40,7 @@ pub(crate) fn undo_link(group: &UpdateGroup, activity: &Activity, class: Option<
 }
 
 /// Lists the groups, the new ones first. Without a table, reparo makes none.
-pub(crate) fn list(activity: &Activity, scope: &Scope) -> Markup {
+pub(crate) fn list(activity: &Activity, scope: &Scope) -> Html {
     let groups = activity.update_groups();
     let (shown, omitted) = groups.split_at(groups.len().min(MAX_SHOWN));
     let omitted_updates: u64 = omitted.iter().map(|group| group.rows).sum();
@@ -70,7 +70,7 @@ pub(crate) fn list(activity: &Activity, scope: &Scope) -> Markup {
     }
 }
 
-fn line(group: &UpdateGroup, activity: &Activity) -> Markup {
+fn line(group: &UpdateGroup, activity: &Activity) -> Html {
     let scope = scope_of(group);
     html! {
         tr {

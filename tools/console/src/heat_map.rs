@@ -2,7 +2,7 @@
 
 use binlog_inspect::Activity;
 use binlog_runner::counts::RowCounts;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::axis::Axis;
 use crate::peaks::Peak;
@@ -15,7 +15,7 @@ const MIN_STRENGTH: f64 = 22.0;
 
 /// Draws the tables from `scope.offset` on. The tables with a peak come first, and then the
 /// busiest.
-pub(crate) fn draw(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: &Scope) -> Markup {
+pub(crate) fn draw(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: &Scope) -> Html {
     let mut tables = activity.busiest_tables();
     tables.sort_by_cached_key(|(name, _)| {
         peaks.iter().take(TABLES_PER_PAGE).all(|peak| peak.table != name.as_str())
@@ -107,7 +107,7 @@ pub(crate) fn draw(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: 
     }
 }
 
-fn ddl_line(activity: &Activity, axis: &Axis) -> Markup {
+fn ddl_line(activity: &Activity, axis: &Axis) -> Html {
     let others = activity.other_ddls.iter().map(|ddl| (ddl, false));
     let ddls: Vec<_> =
         others.chain(activity.destructive_ddls.iter().map(|ddl| (ddl, true))).collect();

@@ -4,13 +4,13 @@ use binlog_anomaly::deletes_data;
 use binlog_anomaly::incidents::{Incident, Verb};
 use binlog_inspect::incidents::{details, search_start, statement_of};
 use binlog_types::Range;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::console::Console;
 use crate::scope::{MAX_LINKED_TRANSACTIONS, Scope};
 use crate::{parts, text};
 
-pub(crate) fn headline(incident: &Incident) -> Markup {
+pub(crate) fn headline(incident: &Incident) -> Html {
     let lost = incident.run.rows.iter().filter(|(effect, _)| effect.verb != Verb::Insert);
     html! {
         @if let Some(first) = incident.ddls.first() {
@@ -34,7 +34,7 @@ pub(crate) fn extent(incident: &Incident) -> String {
 }
 
 /// The lines of reparo's list. Without a TiDB for the plan, the command that shows it.
-pub(crate) fn body(console: &Console, incident: &Incident, range: Range) -> Markup {
+pub(crate) fn body(console: &Console, incident: &Incident, range: Range) -> Html {
     let lines = details(incident, &console.masks);
     let flags = &console.settings.common_flags;
     html! {
@@ -51,7 +51,7 @@ pub(crate) fn body(console: &Console, incident: &Incident, range: Range) -> Mark
 }
 
 /// `scope` and `range` are the current page's.
-pub(crate) fn links(console: &Console, incident: &Incident, scope: &Scope, range: Range) -> Markup {
+pub(crate) fn links(console: &Console, incident: &Incident, scope: &Scope, range: Range) -> Html {
     let has_plan = console.settings.live.is_some();
     let plan = Scope {
         txn: incident.first().to_string(),

@@ -22,7 +22,7 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use binlog_range::{RangeFeed, Source};
 use binlog_status_page::page::refreshing;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use self::samples::{Sample, Samples};
 use crate::console::Console;
@@ -100,7 +100,7 @@ fn doctor(console: &Console) -> Doctor {
 }
 
 /// Renders the part that refreshes itself. It has no links, which would lose the keyboard focus.
-fn cluster_now(sample: &Sample) -> Markup {
+fn cluster_now(sample: &Sample) -> Html {
     let report = Report::of(&sample.state);
     html! {
         (summary::verdict(&report.restore))

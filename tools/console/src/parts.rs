@@ -8,21 +8,21 @@ use binlog_runner::counts::RowCounts;
 use binlog_runner::summary::Summary;
 use binlog_status_page::page::Tone;
 use binlog_types::{GapReason, SourceGap, Ts};
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::scope::{Scope, parse_time};
 use crate::text;
 
-pub(crate) fn notice(tone: Tone, content: impl Render) -> Markup {
+pub(crate) fn notice(tone: Tone, content: impl ToHtml) -> Html {
     html! { div class={ "notice " (tone.class()) } { (content) } }
 }
 
 /// Says why a page has no answer.
-pub(crate) fn failure(error: &anyhow::Error) -> Markup {
+pub(crate) fn failure(error: &anyhow::Error) -> Html {
     notice(Tone::Bad, html! { strong { "No answer. " } (text::sentence(&error_text(error))) })
 }
 
-pub(crate) fn gap(gap: &SourceGap) -> Markup {
+pub(crate) fn gap(gap: &SourceGap) -> Html {
     let SourceGap { holder, gap } = gap;
     notice(
         Tone::Bad,
@@ -36,7 +36,7 @@ pub(crate) fn gap(gap: &SourceGap) -> Markup {
 
 /// Renders the gaps and notes of a page's range. Binlogs that GC has purged get only a plain
 /// notice, because that is how a history normally begins.
-pub(crate) fn remarks(summary: &Summary) -> Markup {
+pub(crate) fn remarks(summary: &Summary) -> Html {
     let (purged, gaps): (Vec<_>, Vec<_>) =
         summary.gaps.iter().partition(|gap| gap.gap.reason == GapReason::Purged);
     html! {
@@ -50,7 +50,7 @@ pub(crate) fn remarks(summary: &Summary) -> Markup {
 }
 
 /// A command for a shell, with a button that copies it.
-pub(crate) fn command(command: impl Display) -> Markup {
+pub(crate) fn command(command: impl Display) -> Html {
     html! {
         div.command {
             // Each word is a span, so that lines break between words and not at dashes.
@@ -61,12 +61,12 @@ pub(crate) fn command(command: impl Display) -> Markup {
 }
 
 /// The command that gives the answer of a page.
-pub(crate) fn same_in_terminal(text: impl Display) -> Markup {
+pub(crate) fn same_in_terminal(text: impl Display) -> Html {
     html! { details.terminal { summary { "The same in a terminal" } (command(text)) } }
 }
 
 /// The numbers of inserted, updated and deleted rows of each table. Leaves out zeros.
-pub(crate) fn row_counts(tables: &BTreeMap<String, RowCounts>) -> Markup {
+pub(crate) fn row_counts(tables: &BTreeMap<String, RowCounts>) -> Html {
     let kinds = |rows: &RowCounts| {
         [
             ("insert", "inserted", rows.inserted),
@@ -88,7 +88,7 @@ pub(crate) fn row_counts(tables: &BTreeMap<String, RowCounts>) -> Markup {
     }
 }
 
-pub(crate) fn field(label: &str, name: &str, value: &str, example: &str) -> Markup {
+pub(crate) fn field(label: &str, name: &str, value: &str, example: &str) -> Html {
     html! {
         label {
             (label)
@@ -99,7 +99,7 @@ pub(crate) fn field(label: &str, name: &str, value: &str, example: &str) -> Mark
 }
 
 /// The fields for the start and the end of the range.
-pub(crate) fn range_fields(scope: &Scope, now: Ts) -> Markup {
+pub(crate) fn range_fields(scope: &Scope, now: Ts) -> Html {
     // A shorter form is easier to edit. Use it only if it means the same TSO.
     let shown = |value: &str| {
         let Ok(Some(ts)) = parse_time(value, now) else { return value.to_owned() };

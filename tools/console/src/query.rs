@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use binlog_runner::progress_bar::with_progress;
 use binlog_status_page::page::Page;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::{Instant, interval_at};
@@ -61,10 +61,13 @@ pub(crate) async fn run<T: Send + 'static>(
 pub(crate) fn respond(
     console: Arc<Console>,
     title: &str,
-    top: &Markup,
-    query: impl AsyncFnOnce(&Console) -> anyhow::Result<Markup> + Send + 'static,
+    top: &Html,
+    query: impl AsyncFnOnce(&Console) -> anyhow::Result<Html> + Send + 'static,
 ) -> Response {
-    let frame = console.page(title).render(&html! { (top) (PreEscaped(ANSWER)) }).into_string();
+    let frame = console
+        .page(title)
+        .render(&html! { (top) (Html::from_already_escaped_const(ANSWER)) })
+        .into_string();
     let (out, parts) = mpsc::channel(2);
     tokio::spawn(async move {
         let (head, tail) = frame.split_once(ANSWER).unwrap_or((&frame, ""));
@@ -90,7 +93,7 @@ pub(crate) fn respond(
         let seconds = format!("{:.2}", started.elapsed().as_secs_f64());
         let rest = html! {
             div #answer { (answer) p.took.dim { "Answered in " (seconds) " s." } }
-            (PreEscaped(tail))
+            (Html::from_already_escaped(tail.to_owned()))
         };
         let _ = out.send(rest.into_string()).await;
     });

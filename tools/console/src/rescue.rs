@@ -19,7 +19,7 @@ use binlog_selection::text_search::TextSearch;
 use binlog_sql_client::Destination;
 use binlog_status_page::page::Tone;
 use binlog_types::CommitTs;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use url::form_urlencoded::Serializer;
 
@@ -66,7 +66,7 @@ pub(crate) async fn page(
     })
 }
 
-async fn answer(console: &Console, scope: &Scope, choice: &Choice) -> anyhow::Result<Markup> {
+async fn answer(console: &Console, scope: &Scope, choice: &Choice) -> anyhow::Result<Html> {
     let command =
         Command::of_range(console, &Scope { table: String::new(), ..scope.with_all_changes() });
     let mut context = command.context();
@@ -95,7 +95,7 @@ fn list(
     listing: &Listing,
     scope: &Scope,
     choice: &Choice,
-) -> anyhow::Result<Markup> {
+) -> anyhow::Result<Html> {
     let page = scope.pinned(listing.range().through, console.now())?.href("/rescue");
     let href = |id: &str| {
         let pairs = [("find", choice.find.as_str()), ("incident", id)];
@@ -124,7 +124,7 @@ async fn plan(
     listing: &Listing,
     ids: &[String],
     context: &Context,
-) -> anyhow::Result<Markup> {
+) -> anyhow::Result<Html> {
     let mut request = Request::rescue(cluster, listing, ids, context).await?;
     request.add_samples(cluster, context).await?;
     let groups = groups::table(&request, &context.masks);

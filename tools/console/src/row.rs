@@ -9,7 +9,7 @@ use binlog_catalog::Event;
 use binlog_hints::shell::Subcommand;
 use binlog_inspect::{SeenEvent, deletes_rows};
 use binlog_status_page::page::{Tone, badge};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::changes::{self, Change};
 use crate::command::Command;
@@ -51,7 +51,7 @@ pub(crate) async fn page(
 
 /// Shows one page of the row's newest changes. To page back, a non-zero `scope.offset` cuts the
 /// history off after that many changes.
-async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
+async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Html> {
     let extent = Extent::read(console, scope).await?;
     let (range, limited) = extent.limit(console, scope)?;
     let end = if scope.offset == 0 { usize::MAX } else { scope.offset };
@@ -148,7 +148,7 @@ async fn is_undo(console: &Console, scope: &Scope, change: &Change) -> anyhow::R
     Ok(is_undo)
 }
 
-fn undo_links(change: &Change) -> Markup {
+fn undo_links(change: &Change) -> Html {
     let transaction = Scope::of_transaction(change.commit_ts, change.start_ts);
     html! {
         div.actions {

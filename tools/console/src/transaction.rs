@@ -12,7 +12,7 @@ use binlog_inspect::SeenEvent;
 use binlog_runner::counts::RowCounts;
 use binlog_status_page::page::Tone;
 use binlog_types::RecordId;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::changes::{self, Change};
 use crate::command::Command;
@@ -31,7 +31,7 @@ pub(crate) async fn page(
     query::respond(console, "When", &top, async move |console| answer(console, &scope).await)
 }
 
-async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
+async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Html> {
     ensure!(!scope.txn.trim().is_empty(), "choose a transaction on the page When");
     let mut shown = Vec::new();
     let mut seen = 0;

@@ -14,7 +14,7 @@ use binlog_runner::counts::RowCounts;
 use binlog_selection::request::Histogram;
 use binlog_status_page::page::{Tone, badge};
 use binlog_types::{CommitTs, Range, RecordId};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::command::Command;
 use crate::console::Console;
@@ -50,7 +50,7 @@ pub(crate) async fn page(
     query::respond(console, "When", &top, async move |console| answer(console, &scope).await)
 }
 
-async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
+async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Html> {
     let extent = Extent::read(console, scope).await?;
     let (range, limited) = extent.limit(console, scope)?;
     let mut entries = BTreeMap::new();
@@ -156,7 +156,7 @@ fn is_accident(ddl: &Event) -> bool {
     !detector.accidents().is_empty()
 }
 
-fn list(entries: &BTreeMap<RecordId, Entry>) -> Markup {
+fn list(entries: &BTreeMap<RecordId, Entry>) -> Html {
     html! {
         form action="/undo" {
             table.list {

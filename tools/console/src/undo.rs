@@ -17,7 +17,7 @@ use binlog_sql_client::MySqlDestination;
 use binlog_status_page::page::Tone;
 use binlog_types::{RecordId, TransactionId};
 use binlog_undo::{Conflict, UndoPlan, UndoReport, write_undo_script};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::command::Command;
 use crate::console::Console;
@@ -89,7 +89,7 @@ fn parse_record_id(text: &str) -> Option<RecordId> {
     if let Ok(TransactionId::Both(id)) = text.parse() { Some(id) } else { None }
 }
 
-async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
+async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Html> {
     let mut scope = Scope { by_column: scope.by_column.or(Some(true)), ..scope.clone() };
     // Pumps that capture only some tables refuse an undo of all.
     let mut captured = Vec::new();
@@ -143,7 +143,7 @@ fn with_seen_tso(report: &UndoReport, scope: &Scope) -> Scope {
     Scope { seen_tso: report.conflicts_through.to_string(), ..scope.clone() }
 }
 
-fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
+fn verdict(report: &UndoReport, scope: &Scope) -> Html {
     let rows = report.changed_rows();
     let checked = text::time(report.conflicts_through.ts());
     let has_ddl_undo = report.losses.iter().any(|loss| report.can_undo_ddl(loss));
@@ -201,7 +201,7 @@ fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
     )
 }
 
-fn problems(report: &UndoReport) -> Markup {
+fn problems(report: &UndoReport) -> Html {
     html! {
         @for gap in &report.gaps { (parts::gap(gap)) }
         @for (reason, rows) in &report.impossible_rows {
@@ -221,7 +221,7 @@ fn problems(report: &UndoReport) -> Markup {
 }
 
 /// Renders the choice of `-app-zone`, if a note of the report speaks of it.
-fn zone_switch(report: &UndoReport, scope: &Scope) -> Markup {
+fn zone_switch(report: &UndoReport, scope: &Scope) -> Html {
     let href =
         |zone: AppZone| Scope { app_zone: zone.name().into(), ..scope.clone() }.href("/undo");
     html! {
@@ -235,7 +235,7 @@ fn zone_switch(report: &UndoReport, scope: &Scope) -> Markup {
     }
 }
 
-fn effect(report: &UndoReport) -> Markup {
+fn effect(report: &UndoReport) -> Html {
     html! {
         h2 { "Net effect" }
         table {
@@ -258,7 +258,7 @@ fn effect(report: &UndoReport) -> Markup {
 }
 
 /// Renders the link that switches between undoing changed columns and whole rows, if that matters.
-fn by_column_switch(report: &UndoReport, scope: &Scope) -> Markup {
+fn by_column_switch(report: &UndoReport, scope: &Scope) -> Html {
     let by_column = scope.by_column == Some(true);
     let other = Scope { by_column: Some(!by_column), ..scope.clone() }.href("/undo");
     html! {
@@ -276,7 +276,7 @@ fn by_column_switch(report: &UndoReport, scope: &Scope) -> Markup {
     }
 }
 
-fn dependents(report: &UndoReport, scope: &Scope) -> Markup {
+fn dependents(report: &UndoReport, scope: &Scope) -> Html {
     const MAX_SHOWN: usize = 100;
     let records: Vec<&RecordId> = if scope.with_dependents {
         report.included_dependents.iter().collect()
@@ -329,7 +329,7 @@ fn dependents(report: &UndoReport, scope: &Scope) -> Markup {
     }
 }
 
-fn conflicts(report: &UndoReport, scope: &Scope) -> Markup {
+fn conflicts(report: &UndoReport, scope: &Scope) -> Html {
     let more = report.conflict_count.saturating_sub(report.conflicts.len() as u64);
     let overwriting =
         Scope { overwrite: true, with_dependents: false, ..with_seen_tso(report, scope) };
@@ -353,7 +353,7 @@ fn conflicts(report: &UndoReport, scope: &Scope) -> Markup {
 }
 
 /// The ways to run the undo.
-fn ways_to_run(console: &Console, report: &UndoReport, scope: &Scope) -> anyhow::Result<Markup> {
+fn ways_to_run(console: &Console, report: &UndoReport, scope: &Scope) -> anyhow::Result<Html> {
     let download = with_seen_tso(report, scope);
     let file = script::file_name(report, &download);
     let into_file = Subcommand::Undo(Target::Redirect(file.clone()));
@@ -420,7 +420,7 @@ fn client_command(server: Option<&MySqlDestination>) -> String {
     command
 }
 
-fn preview(plan: &mut UndoPlan) -> anyhow::Result<Markup> {
+fn preview(plan: &mut UndoPlan) -> anyhow::Result<Html> {
     let mut buffer = vec![0; PREVIEW_BYTES];
     let mut rest = buffer.as_mut_slice();
     let written = write_undo_script(plan, &mut rest, "the page");

@@ -8,7 +8,7 @@ use binlog_hints::shell::Subcommand;
 use binlog_inspect::Activity;
 use binlog_selection::request::Histogram;
 use binlog_types::{CommitTs, Range, Ts};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::axis::Axis;
 use crate::command::Command;
@@ -39,7 +39,7 @@ pub(crate) async fn page(
     query::respond(console, "When", &top, async move |console| answer(console, &scope).await)
 }
 
-async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
+async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Html> {
     let extent = Extent::read(console, scope).await?;
     let (range, limited) = extent.limit(console, scope)?;
     let axis = Axis::new(range);
@@ -86,7 +86,7 @@ fn changed_range(activity: &Activity, axis: &Axis) -> Range {
     }
 }
 
-fn zoom_links(extent: &Extent, range: Range, changed: Range, scope: &Scope) -> Markup {
+fn zoom_links(extent: &Extent, range: Range, changed: Range, scope: &Scope) -> Html {
     // In whole seconds, so that the addresses are short.
     let seconds = |range: Range| {
         (range.after.ts().next().physical() / 1000, range.through.ts().physical() / 1000 + 1)

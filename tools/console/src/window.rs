@@ -9,7 +9,7 @@ use binlog_hints::shell::Subcommand;
 use binlog_inspect::{BackupWindow, Window};
 use binlog_status_page::page::Tone;
 use binlog_types::{CommitTs, Range, SourceGap};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::axis::Axis;
 use crate::command::Command;
@@ -23,7 +23,7 @@ pub(crate) async fn page(State(console): State<Arc<Console>>) -> Response {
     query::respond(console, "How far back", &html! { h1 { "How far back can I go?" } }, answer)
 }
 
-async fn answer(console: &Console) -> anyhow::Result<Markup> {
+async fn answer(console: &Console) -> anyhow::Result<Html> {
     let settings = &console.settings.window;
     let mut window = binlog_inspect::window(&settings.range, &settings.backups).await?;
     window.source = console.settings.common_flags.restore_flags();
@@ -35,7 +35,7 @@ async fn answer(console: &Console) -> anyhow::Result<Markup> {
 
 /// Renders the page. `beginning` is the start of the binlogs, which `window` lacks for some
 /// sources.
-fn report(window: &Window, beginning: CommitTs) -> Markup {
+fn report(window: &Window, beginning: CommitTs) -> Html {
     let tone = match window.reaches_present() {
         true if window.verdict().contains("is possible") => Tone::Good,
         true => Tone::Warning,
@@ -99,7 +99,7 @@ fn length(range: Range) -> Duration {
     Duration::from_millis(range.through.ts().physical().saturating_sub(range.after.ts().physical()))
 }
 
-fn time_line(window: &Window, beginning: CommitTs) -> Markup {
+fn time_line(window: &Window, beginning: CommitTs) -> Html {
     let backups =
         || window.backups.iter().filter_map(|found| Some((found, found.backup.as_ref()?.tso)));
     let ends =

@@ -1,4 +1,4 @@
-//! `tools dump-range`: prints the records of a range, decoded or raw, from running pumps or from
+//! `binlog-tools dump-range`: prints the records of a range, decoded or raw, from running pumps or from
 //! stores.
 //!
 //! This file reads the range, and applies the limit. `binlog_render` formats decoded events, and
@@ -30,7 +30,7 @@ pub enum Style {
     },
 }
 
-/// The settings of `tools dump-range`.
+/// The settings of `binlog-tools dump-range`.
 #[derive(Clone, Debug)]
 pub struct DumpOptions {
     /// The range to read.

@@ -1,4 +1,4 @@
-//! `tools playground`: runs a demo cluster on one machine, with an accident and a restore.
+//! `binlog-tools playground`: runs a demo cluster on one machine, with an accident and a restore.
 //!
 //! 1. Two pumps store the binlogs of a synthetic banking workload. A drainer replicates them to
 //!    SQLite.

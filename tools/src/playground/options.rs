@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
-/// The options of `tools playground`.
+/// The options of `binlog-tools playground`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct PlaygroundOptions {
     /// The directory for all files. If `None`, a new temporary directory is used.

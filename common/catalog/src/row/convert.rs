@@ -135,10 +135,8 @@ pub(crate) fn value_of_number(v: u64, ty: &ColumnType) -> Result<Value, CodecErr
 
 /// A vector as TiDB prints it: `[1,2.5]`.
 pub(crate) fn vector_text(bytes: &[u8]) -> Value {
-    let floats = bytes.get(4..).unwrap_or(&[]).chunks_exact(4).map(|c| {
-        let bits = c.iter().rev().fold(0u32, |v, b| v << 8 | u32::from(*b));
-        f32::from_bits(bits).to_string()
-    });
+    let (floats, _) = bytes.get(4..).unwrap_or(&[]).as_chunks();
+    let floats = floats.iter().map(|float| f32::from_le_bytes(*float).to_string());
     Value::Text(format!("[{}]", floats.collect::<Vec<_>>().join(",")).into())
 }
 

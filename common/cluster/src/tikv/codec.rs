@@ -8,12 +8,11 @@ const FULL_GROUP_MARKER: u8 = 0xff;
 /// comes `0xff` minus the number of zeros.
 pub(super) fn encode(key: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity((key.len() / GROUP_BYTES + 1) * (GROUP_BYTES + 1));
-    let mut groups = key.chunks_exact(GROUP_BYTES);
-    for group in groups.by_ref() {
+    let (groups, rest) = key.as_chunks::<GROUP_BYTES>();
+    for group in groups {
         out.extend_from_slice(group);
         out.push(FULL_GROUP_MARKER);
     }
-    let rest = groups.remainder();
     out.extend_from_slice(rest);
     out.resize(out.len() + GROUP_BYTES - rest.len(), 0);
     // The padding is at most eight, so the cast is safe.
@@ -24,10 +23,8 @@ pub(super) fn encode(key: &[u8]) -> Vec<u8> {
 /// Decodes a key. `None` if it is not in this form.
 pub(super) fn decode(encoded: &[u8]) -> Option<Vec<u8>> {
     let mut key = Vec::with_capacity(encoded.len());
-    let mut groups = encoded.chunks_exact(GROUP_BYTES + 1);
-    if !groups.remainder().is_empty() {
-        return None;
-    }
+    let (groups, []) = encoded.as_chunks::<{ GROUP_BYTES + 1 }>() else { return None };
+    let mut groups = groups.iter();
     while let Some((&marker, group)) = groups.next()?.split_last() {
         let padding = usize::from(FULL_GROUP_MARKER - marker);
         let (bytes, zeros) = group.split_at_checked(GROUP_BYTES.checked_sub(padding)?)?;

@@ -49,7 +49,7 @@ impl TableMapper {
             Err(_) if self.create_translated(&table, &statement, ddl).await? => {
                 // The translation has IF NOT EXISTS, so the table may have been there.
                 if !unsure {
-                    self.doubt_skipped(&statement, ddl).await;
+                    self.flag_skipped_ddl(&statement, ddl).await;
                 }
                 Ok(())
             }
@@ -102,7 +102,7 @@ impl TableMapper {
                     why,
                     "skipped a DDL that does not fit what the destination has"
                 );
-                self.doubt_skipped(statement, ddl).await;
+                self.flag_skipped_ddl(statement, ddl).await;
                 Ok(())
             }
             StatementOutcome::AlreadyDone(why) => {
@@ -139,7 +139,7 @@ impl TableMapper {
 
     /// Flags the tables of a skipped DDL as suspect. The downstream's error implies that the DDL
     /// was already applied, but no run has started it.
-    async fn doubt_skipped(&mut self, statement: &Statement<'_>, ddl: &Ddl) {
+    async fn flag_skipped_ddl(&mut self, statement: &Statement<'_>, ddl: &Ddl) {
         let Subject::Tables(tables) = &statement.subject else { return };
         let effects = statement.effects();
         let renames = matches!(effects[..], [StatementEffect::Rename { .. }, ..]);

@@ -12,7 +12,7 @@ use twox_hash::XxHash3_64;
 
 use super::layout::RowLayout;
 use super::progress::{CompareProgress, Cursor, VERSION};
-use super::range::{HalfReadRange, KeyedTable, OtherHalf, Sides};
+use super::range::{HalfReadRange, KeyedTable, OtherSide, Sides};
 use super::replica_table::CommonKey;
 use crate::error::Error;
 use crate::ranges::{KeyRange, Side, Walk, bounds_carry_over};
@@ -34,7 +34,7 @@ pub struct RangeComparison {
 /// A paged scan of a table or a partition on one side, and the method of reading the other side.
 struct Pass {
     walk: Walk,
-    other_half: OtherHalf,
+    other_half: OtherSide,
 }
 
 impl RangeComparison {
@@ -132,14 +132,14 @@ impl RangeComparison {
         let pass = &mut self.passes[start.pass];
         let other_half = pass.other_half.clone();
         let side = match other_half {
-            OtherHalf::KeysInSource => &mut sides.replica,
-            OtherHalf::SameBounds(_) | OtherHalf::RowsInReplica => &mut sides.source,
+            OtherSide::KeysInSource => &mut sides.replica,
+            OtherSide::SameBounds(_) | OtherSide::RowsInReplica => &mut sides.source,
         };
         let rest = KeyRange { after: start.after.clone(), through: None };
         let page = pass.walk.page(side, &rest, max_rows).await?;
         if !page.is_last {
             self.cursor.after.clone_from(&page.through);
-        } else if matches!(other_half, OtherHalf::SameBounds(_)) {
+        } else if matches!(other_half, OtherSide::SameBounds(_)) {
             self.cursor.pass = self.passes.len();
         } else {
             self.cursor.pass += 1;
@@ -170,7 +170,7 @@ async fn plan_passes(
         let twins = Walk::in_replica(replica, target, columns, &key.in_replica).await?;
         for (walk, twin) in walks.iter().cloned().zip(twins) {
             let [walk, twin] = [walk, twin].map(|walk| walk.with_typed_json(typed_json));
-            passes.push(Pass { walk, other_half: OtherHalf::SameBounds(Box::new(twin)) });
+            passes.push(Pass { walk, other_half: OtherSide::SameBounds(Box::new(twin)) });
         }
         walks
     } else {
@@ -178,10 +178,10 @@ async fn plan_passes(
     };
     for walk in source_walks {
         let walk = walk.with_typed_json(typed_json);
-        passes.push(Pass { walk, other_half: OtherHalf::RowsInReplica });
+        passes.push(Pass { walk, other_half: OtherSide::RowsInReplica });
     }
     for walk in replica_walks {
-        passes.push(Pass { walk, other_half: OtherHalf::KeysInSource });
+        passes.push(Pass { walk, other_half: OtherSide::KeysInSource });
     }
     Ok(passes)
 }

@@ -54,7 +54,7 @@ impl KeyedTable {
 
 /// How the second side of a range is read.
 #[derive(Clone)]
-pub(super) enum OtherHalf {
+pub(super) enum OtherSide {
     /// Walk the replica between the source's bounds. This finds all differences.
     SameBounds(Box<Walk>),
     /// Look up the source's keys in the replica. This finds missing and changed rows.
@@ -67,7 +67,7 @@ pub(super) enum OtherHalf {
 pub struct HalfReadRange {
     pub(super) table: Arc<KeyedTable>,
     pub(super) page: Page,
-    pub(super) other_half: OtherHalf,
+    pub(super) other_half: OtherSide,
     pub(super) start: Cursor,
     pub(super) end: Cursor,
 }
@@ -134,9 +134,9 @@ impl HalfReadRange {
     /// If that side cannot be read.
     pub async fn finish(self, sides: &mut Sides) -> Result<ComparedRange, Error> {
         match self.other_half.clone() {
-            OtherHalf::SameBounds(walk) => self.walk_replica(*walk, &mut sides.replica).await,
-            OtherHalf::RowsInReplica => self.look_up_rows(&mut sides.replica).await,
-            OtherHalf::KeysInSource => self.look_up_keys(&mut sides.source).await,
+            OtherSide::SameBounds(walk) => self.walk_replica(*walk, &mut sides.replica).await,
+            OtherSide::RowsInReplica => self.look_up_rows(&mut sides.replica).await,
+            OtherSide::KeysInSource => self.look_up_keys(&mut sides.source).await,
         }
     }
 

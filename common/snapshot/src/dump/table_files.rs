@@ -163,11 +163,7 @@ impl TableFiles {
         };
         blocking(|| file.finish())
             .map_err(|source| Error::Output { path: name.clone(), source })?;
-        self.table.files.push(FileChecksum {
-            name,
-            bytes,
-            sha256: hex::encode(digest.finalize()),
-        });
+        self.table.files.push(FileChecksum { name, bytes, sha256: hex::encode(digest.finalize()) });
         Ok(())
     }
 

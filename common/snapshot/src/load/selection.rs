@@ -1,6 +1,5 @@
 //! Selects the tables of a backup to load, and finds the time zone of their TIMESTAMPs.
 
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -44,12 +43,9 @@ impl SelectedBackup {
         for file in files.tables.iter().flat_map(|table| &table.files) {
             digest.update(format!("{}\0{}\0", file.name(), file.bytes));
         }
-        let mut digest_text = String::new();
-        for byte in digest.finalize().iter().take(8) {
-            let _ = write!(digest_text, "{byte:02x}");
-        }
+        let digest = hex::encode(&digest.finalize()[..8]);
         let time_zone = find_time_zone(dir, &files, time_zone)?;
-        Ok(SelectedBackup { dir: dir.to_owned(), files, time_zone, digest: digest_text })
+        Ok(SelectedBackup { dir: dir.to_owned(), files, time_zone, digest })
     }
 
     /// Returns all data files, each with the index of its table. The order is stable across runs.

@@ -43,21 +43,20 @@ impl Definition {
     pub(super) async fn read(session: &mut Session, table: &TableRef) -> Result<Self, Error> {
         let schema = &*table.schema;
         let name = &table.table.name;
-        let columns;
-        let index_parts;
-        let hazard;
-        if session.is_sqlite() {
-            columns = session.read(sqlite::columns(schema, name)).await?;
-            index_parts = session.read(sqlite::index_parts(schema, name)).await?;
+        let (columns, index_parts, hazard) = if session.is_sqlite() {
+            let columns = session.read(sqlite::columns(schema, name)).await?;
+            let index_parts = session.read(sqlite::index_parts(schema, name)).await?;
             let statement = session.read(sqlite::create_table(schema, name)).await?;
-            hazard = has_conflict_clause(&statement).then_some("it has an ON CONFLICT clause");
+            let hazard = has_conflict_clause(&statement).then_some("it has an ON CONFLICT clause");
+            (columns, index_parts, hazard)
         } else {
-            columns = session.read(definitions::columns(schema, name)).await?;
-            index_parts = session.read(definitions::index_parts(schema, name)).await?;
+            let columns = session.read(definitions::columns(schema, name)).await?;
+            let index_parts = session.read(definitions::index_parts(schema, name)).await?;
             let has_transactions =
                 session.read(definitions::has_transactions(schema, name)).await?;
-            hazard = (!has_transactions).then_some("its storage engine has no transactions");
-        }
+            let hazard = (!has_transactions).then_some("its storage engine has no transactions");
+            (columns, index_parts, hazard)
+        };
         Ok(Definition {
             columns: columns.into_iter().map(ReplicaColumn::new).collect(),
             unique_indexes: unique_indexes(index_parts),

@@ -4,7 +4,7 @@ use axum::Router;
 use axum::http::header::{self, HeaderName};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 /// The Content Security Policy. It allows only script files of the same server, so that row data
 /// cannot run as code. It allows inline styles, because the charts need them.
@@ -31,7 +31,7 @@ pub struct Page {
     /// The navigation.
     pub links: Vec<Link>,
     /// More elements for the head, for example a script.
-    pub head: Option<Markup>,
+    pub head: Option<Html>,
 }
 
 impl Page {
@@ -46,7 +46,7 @@ impl Page {
     ];
 
     /// The whole document.
-    pub fn render(&self, content: &Markup) -> Markup {
+    pub fn render(&self, content: &Html) -> Html {
         html! {
             (DOCTYPE)
             html lang="en" {
@@ -76,7 +76,7 @@ impl Page {
     }
 
     /// The whole document as a response.
-    pub fn respond(&self, content: &Markup) -> Response {
+    pub fn respond(&self, content: &Html) -> Response {
         (Self::HEADERS, self.render(content).into_string()).into_response()
     }
 }

@@ -1,6 +1,6 @@
 //! UI components that several pages use.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// The severity of a state, which selects its color. The accompanying text must convey the same
 /// information.
@@ -29,17 +29,17 @@ impl Tone {
 }
 
 /// Renders a colored label of a word or two.
-pub fn badge(tone: Tone, text: &str) -> Markup {
+pub fn badge(tone: Tone, text: &str) -> Html {
     html! { span class={ "badge " (tone.class()) } { (text) } }
 }
 
 /// Renders names and their values as a definition list.
-pub fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, Markup)>) -> Markup {
+pub fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, Html)>) -> Html {
     html! { dl.facts { @for (name, value) in facts { dt { (name) } dd { (value) } } } }
 }
 
 /// A bar that is filled to `share`, from 0 to 1.
-pub fn meter(tone: Tone, share: f64) -> Markup {
+pub fn meter(tone: Tone, share: f64) -> Html {
     let percent = (share.clamp(0.0, 1.0) * 100.0).round();
     html! {
         span class={ "meter " (tone.class()) } role="img" aria-label={ (percent) " %" } {

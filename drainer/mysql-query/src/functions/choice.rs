@@ -38,9 +38,9 @@ pub(crate) fn case(call: Call<'_>) -> SqlResult<Term> {
     let results = Vec::from_iter(call.args.chunks(2).filter_map(<[Term]>::last).cloned());
     let ResultType { ty, coercibility } = call.on(&results).common_type()?;
     let term = Term::lazy(ty, call.args, move |args, eval| {
-        for branch in args.chunks_exact(2) {
-            if branch[0].holds(eval)? {
-                return chosen(&branch[1], ty, eval);
+        for [condition, result] in args.as_chunks().0 {
+            if condition.holds(eval)? {
+                return chosen(result, ty, eval);
             }
         }
         chosen(&args[args.len() - 1], ty, eval)

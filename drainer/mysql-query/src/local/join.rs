@@ -107,7 +107,11 @@ impl Join {
         Ok(())
     }
 
-    fn add_callbacks(&self, checks: Vec<Check>, shared: Weak<dyn CursorContext>) -> SqlResult<()> {
+    fn add_callbacks(
+        &mut self,
+        checks: Vec<Check>,
+        shared: Weak<dyn CursorContext>,
+    ) -> SqlResult<()> {
         let (eval, failure) = (shared.clone(), Arc::clone(&self.failure));
         let must_stop = move || {
             let error = eval.upgrade().and_then(|eval| eval.budget().check_time().err());

@@ -68,6 +68,7 @@ impl Reader<'_> {
                 ast::JoinConstraint::None => return Err(not_mysql("JOIN without a condition")),
                 ast::JoinConstraint::Natural => JoinCondition::Natural,
                 ast::JoinConstraint::On(expr) => JoinCondition::On(self.convert(expr)?),
+                ast::JoinConstraint::UsingAlias(..) => return Err(not_mysql("USING")),
                 ast::JoinConstraint::Using(columns) => {
                     let columns = columns.iter().map(|column| match column.0.as_slice() {
                         [ast::ObjectNamePart::Identifier(name)] => self.convert_name(name),
@@ -93,7 +94,8 @@ impl Reader<'_> {
                 partitions,
                 json_path: None,
                 sample: None,
-                index_hints: _,
+                index_directives: _,
+                inheritance: None,
             } if with_hints.is_empty() => {
                 let name = self.convert_table_name(name)?;
                 let alias = self.convert_alias(alias.as_ref())?;

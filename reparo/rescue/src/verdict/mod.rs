@@ -168,7 +168,7 @@ impl Verdict {
         let first_lines = self.differences.iter().filter_map(|text| text.lines().next());
         let text = Vec::from_iter(BTreeSet::from_iter(first_lines)).join("\n");
         (!self.differences.is_empty() && !self.needs_another_run)
-            .then(|| format!("{:.8x}", Sha256::digest(format!("{} {text}", self.left_keys))))
+            .then(|| hex::encode(&Sha256::digest(format!("{} {text}", self.left_keys))[..4]))
     }
 
     /// Dismisses the differences if their digest matches, and returns whether it did.

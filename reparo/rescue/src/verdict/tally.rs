@@ -77,9 +77,11 @@ pub(crate) struct Tally {
 
 /// Why a row is not restored. `has_failed` means that the writer did not get the rows to their
 /// targets.
-pub(crate) fn why_left(target: &Target, has_failed: bool) -> Option<String> {
+pub(crate) fn why_not_restored(target: &Target, has_failed: bool) -> Option<String> {
     let refusal = "the table refuses it, or it is not as the binlogs say";
-    target.why_left().or_else(|| (has_failed && target.fate == Fate::Write).then(|| refusal.into()))
+    target
+        .why_not_restored()
+        .or_else(|| (has_failed && target.fate == Fate::Write).then(|| refusal.into()))
 }
 
 impl Tally {
@@ -87,7 +89,7 @@ impl Tally {
         let mut tally = Tally::default();
         targets.for_each(|target| {
             tally.add(&target, masks);
-            if let Some(why) = why_left(&target, has_failed) {
+            if let Some(why) = why_not_restored(&target, has_failed) {
                 tally.add_left(&target, &why, masks);
             } else {
                 tally.add_suspect(&target);
@@ -127,7 +129,7 @@ impl Tally {
         self.questions.counters.extend(target.reset_numbers.iter().cloned());
         self.questions.keep_newer.extend(target.reset_numbers.iter().cloned());
         self.unwritten += u64::from(expectation(target).is_some());
-        self.only_loaded += copies * u64::from(target.is_only_loaded);
+        self.only_loaded += copies * u64::from(target.exists_only_in_reload);
         let is_repaired = target.is_reset_by_others && target.reset_numbers.is_empty();
         self.reset_by_others += u64::from(is_repaired && target.fate == Fate::Stays);
         rows.has_old_rows |= !target.old_rows.is_empty();

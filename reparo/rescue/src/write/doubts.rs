@@ -20,7 +20,7 @@ impl Writer<'_> {
         let Some(first) = loads.next().filter(|_| rows > 0) else { return Ok(()) };
         let saved = SavedRows::left(first.commit_ts);
         let reason = |one: &Target| {
-            one.is_only_loaded.then(|| "it was deleted as a part of the load".to_owned())
+            one.exists_only_in_reload.then(|| "it was deleted as a part of the load".to_owned())
         };
         saved.save(&mut self.cluster.session, targets, reason).await?;
         let mut groups = self.request.proposal.groups();

@@ -36,7 +36,7 @@ use crate::plans::turn::Turn;
 use crate::request::{Request, notes_on_earlier_answers};
 use crate::source_errors::is_gap;
 use crate::verdict::saved_rows::SavedRows;
-use crate::verdict::tally::{Tally, why_left};
+use crate::verdict::tally::{Tally, why_not_restored};
 use crate::verdict::{Questions, Subject, Verdict, orphans};
 use crate::{definitions, reading, ttl};
 
@@ -309,8 +309,9 @@ impl Writer<'_> {
         let saved = SavedRows::left(self.request.first());
         let mut targets = reading.targets;
         if tally.left > 0 {
-            targets =
-                saved.save(session, targets, move |target| why_left(target, has_failed)).await?;
+            targets = saved
+                .save(session, targets, move |target| why_not_restored(target, has_failed))
+                .await?;
         }
         let counted = self.verdict.left_rows.min(tally.left_in_side_tables * u64::from(has_ddls));
         self.verdict.add_rows(&tally, &targets.remarks, Some(&saved.query(session)));
@@ -327,7 +328,7 @@ impl Writer<'_> {
             let saved = SavedRows::suspect(self.request.first());
             let reason = move |target: &Target| {
                 let mut suspicions =
-                    target.suspicions().filter(|_| why_left(target, has_failed).is_none());
+                    target.suspicions().filter(|_| why_not_restored(target, has_failed).is_none());
                 Some(format!("it {}", suspicions.next()?))
             };
             targets = saved.save(session, targets, reason).await?;

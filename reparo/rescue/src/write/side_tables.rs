@@ -10,7 +10,7 @@ use binlog_sql_client::Session;
 use binlog_types::CommitTs;
 use binlog_undo_ddl::{discard_side_rows, hold_side_rows};
 
-use crate::verdict::tally::why_left;
+use crate::verdict::tally::why_not_restored;
 
 const ROWS_PER_STATEMENT: usize = 2000;
 
@@ -25,7 +25,7 @@ enum Treatment {
 fn treatment(target: &Target, row: &OldRow, has_failed: bool) -> Option<Treatment> {
     match (&target.fate, &target.conflict) {
         (Fate::Move, _) => None,
-        _ if why_left(target, has_failed).is_none() => Some(Treatment::Discard),
+        _ if why_not_restored(target, has_failed).is_none() => Some(Treatment::Discard),
         _ if !row.is_whole => None,
         (Fate::Stays, Some(Conflict::KeyTaken)) | (Fate::Left(Obstacle::IdTaken { .. }), _) => {
             Some(Treatment::Release)

@@ -112,7 +112,7 @@ impl fmt::Display for ProveReport {
         writeln!(f, "{}", summary.counts)?;
         summary.write_remarks(f)?;
         for (name, TableDigest { rows, digest }) in &self.digests {
-            let digest = digest.iter().take(16).map(|b| format!("{b:02x}")).collect::<String>();
+            let digest = hex::encode(&digest[..16]);
             writeln!(f, "{name}: {rows}, digest {digest}")?;
         }
         for note in &self.notes {

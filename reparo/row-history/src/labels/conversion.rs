@@ -63,13 +63,13 @@ struct Passage<'a> {
     column: &'a Column,
     changes: Vec<TypeChange>,
     /// The value skipped a DDL, and the table does not yet have a column that can hold it.
-    is_quarantined: bool,
+    awaits_column: bool,
     may_round: bool,
 }
 
 impl<'a> Passage<'a> {
     fn new(source: Source, column: &'a Column) -> Self {
-        Passage { source, column, changes: Vec::new(), is_quarantined: false, may_round: false }
+        Passage { source, column, changes: Vec::new(), awaits_column: false, may_round: false }
     }
 
     fn cast(&mut self, offset: usize, new: &'a Column, version: &Version) {
@@ -127,7 +127,7 @@ impl Conversion {
             note(new, "was added later; rows that are inserted again get its default");
         }
         self.lacks_room |=
-            stored.is_some() && passage.as_ref().is_some_and(|one| one.is_quarantined);
+            stored.is_some() && passage.as_ref().is_some_and(|one| one.awaits_column);
         let Some((new, mut passage)) = last.zip(passage.take()) else { return };
         passage.cast(new.offset, new, present);
         if passage.may_round && stored.is_some() {
@@ -242,10 +242,10 @@ impl<'a> Route<'a> {
             };
             let has_room = new.is_some_and(|new| !narrows(&value.column.ty, &new.ty));
             let is_dropped_here = new.is_none() && versions[at - 1].column(number).is_some();
-            value.is_quarantined =
-                !has_room && (self.skipped[at] || value.is_quarantined && !is_dropped_here);
+            value.awaits_column =
+                !has_room && (self.skipped[at] || value.awaits_column && !is_dropped_here);
             match new {
-                _ if value.is_quarantined => {}
+                _ if value.awaits_column => {}
                 Some(new) => value.cast(offset, new, version),
                 None => passage = None,
             }

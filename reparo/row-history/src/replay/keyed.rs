@@ -187,7 +187,7 @@ impl<'a> KeyedRow<'a> {
         if let Some((old, new)) = self.now.as_ref().zip(after.as_ref()) {
             row_state.add_mistake(self.scope.table(), [old, new]);
         }
-        row_state.is_only_loaded |= change.role == Role::Load && row_state.target.is_none();
+        row_state.exists_only_in_reload |= change.role == Role::Load && row_state.target.is_none();
         row_state.past.was_away |= after.is_none() && self.now.is_some();
         let start = row_state.past.wrong.as_ref().map_or(change.time(), |wrong| *wrong.start());
         row_state.past.wrong = Some(start..=u64::MAX);
@@ -369,7 +369,7 @@ impl<'a> KeyedRow<'a> {
         // The DDL undo follows such column values to a new key, or discards them.
         row_state.old_rows.retain(|old| old.is_whole);
         row_state.copied_columns.clear();
-        row_state.is_only_loaded = false;
+        row_state.exists_only_in_reload = false;
         row_state.is_reset_by_others |= is_unwanted && !has_conflict;
         let time = change.record.start_ts.raw()..=change.time();
         let deletion = Some(Deletion { row, time, may_move });
@@ -420,7 +420,7 @@ impl<'a> KeyedRow<'a> {
             row_state.forget_conflicts();
             row_state.past = Default::default();
             row_state.copied_columns.clear();
-            row_state.is_only_loaded = false;
+            row_state.exists_only_in_reload = false;
             if row_state.target.take().is_some()
                 && (row_state.original.is_some() || row_state.damaged.is_some())
             {

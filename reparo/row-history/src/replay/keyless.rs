@@ -218,7 +218,8 @@ impl Copies {
             targets.push(Target { conflict: own(Conflict::Moved), ..some(self.moved, [false; 2]) });
         }
         if self.only_loaded > 0 {
-            targets.push(Target { is_only_loaded: true, ..some(self.only_loaded, [false; 2]) });
+            targets
+                .push(Target { exists_only_in_reload: true, ..some(self.only_loaded, [false; 2]) });
         }
         if let Some((removal, copies)) = self.removed {
             targets.push(Target { removal: Some(removal), ..absent(copies) });

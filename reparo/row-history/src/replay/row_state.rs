@@ -59,7 +59,7 @@ pub(super) struct RowState {
     pub(super) removal: Option<Removal>,
     pub(super) is_reset_by_others: bool,
     reset_numbers: BTreeSet<String>,
-    pub(super) is_only_loaded: bool,
+    pub(super) exists_only_in_reload: bool,
     answers: BTreeMap<usize, Resolution>,
     /// The columns answered with `-keep-newer`, until their next mistake. The values that the user
     /// saw include the corrections of earlier rescues.
@@ -322,7 +322,7 @@ impl RowState {
             answered: self.answers.into_keys().collect(),
             is_reset_by_others: self.is_reset_by_others,
             reset_numbers: self.reset_numbers,
-            is_only_loaded: self.is_only_loaded && wanted.is_none(),
+            exists_only_in_reload: self.exists_only_in_reload && wanted.is_none(),
             past: self.past,
             ..Target::new(&scope.lineage.present().table, now, wanted)
         }

@@ -188,7 +188,7 @@ impl Story {
         };
         let writes = self.each(|target| {
             let name = &target.table.table.name;
-            match target.why_left() {
+            match target.why_not_restored() {
                 Some(_) => Some(format!("{name} left")),
                 None if target.fate == Fate::Stays => None,
                 None => Some(format!("{name} {}>{}", image(&target.now), image(&target.wanted))),

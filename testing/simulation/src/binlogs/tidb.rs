@@ -183,7 +183,7 @@ impl Tidb {
         let others: Vec<&Change> = undecided.flat_map(|other| &other.changes).collect();
         let free_keys = (0..KEYS).filter(|key| others.iter().all(|c| c.key != *key));
         let count = rng.random_range(1..=3);
-        let keys = free_keys.choose_multiple(rng, count);
+        let keys = free_keys.sample(rng, count);
         let current = |key| truth.value_at(key, CommitTs::MAX);
         let used = (0..KEYS)
             .filter(|key| !keys.contains(key))

@@ -69,7 +69,7 @@ impl Shares {
 
     pub(super) fn random(rng: &mut SmallRng) -> Self {
         let count = rng.random_range(1..=3);
-        Self::at_least(Share::ALL.choose_multiple(rng, count).copied())
+        Self::at_least(Share::ALL.sample(rng, count).copied())
     }
 
     pub(super) fn with(&self, share: Share) -> Self {

@@ -56,7 +56,7 @@ pub(super) struct Tidb {
 
 impl Tidb {
     pub(super) fn new(rng: &mut SmallRng) -> Self {
-        let names = (FIRST_TABLE_ID..).zip(NAMES.choose_multiple(rng, 5).copied()).collect();
+        let names = (FIRST_TABLE_ID..).zip(NAMES.sample(rng, 5).copied()).collect();
         Tidb { versions: BTreeMap::from([(RecordId::last_at(CommitTs::ZERO), names)]), ddl: None }
     }
 

@@ -11,7 +11,6 @@ use hyper::{Method, Request, Response, StatusCode, header};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, CertificateError, ClientConfig, RootCertStore};
 
@@ -158,7 +157,7 @@ async fn probe(attempt: impl Future<Output = Option<()>>) -> bool {
 /// Returns `Some` if the server speaks TLS. The probe trusts no CA, so the handshake with such a
 /// server fails with a certificate error or an alert.
 async fn speaks_tls(host: &str) -> Option<()> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(tls::crypto_provider());
     let builder = builder.with_safe_default_protocol_versions().ok()?;
     let config = builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth();
     let error = handshake(config, host, connect(host).await.ok()?).await.err()?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use binlog_cluster::{BinlogStatus, NodeState};
 use binlog_status_page::page::{Tone, badge, facts, meter};
 use binlog_types::{ByteSize, CommitTs};
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use super::samples::Sample;
 use super::summary::tone;
@@ -17,9 +17,9 @@ use crate::health::{
 /// An unresolved prewrite is shown from this age on. A younger one is just a commit in progress.
 const OLD_PREWRITE: Duration = Duration::from_secs(3);
 
-type Facts = Vec<(&'static str, Markup)>;
+type Facts = Vec<(&'static str, Html)>;
 
-pub(super) fn flow(sample: &Sample, report: &Report) -> Markup {
+pub(super) fn flow(sample: &Sample, report: &Report) -> Html {
     let state = &*sample.state;
     html! {
         div.flow {
@@ -56,7 +56,7 @@ pub(super) fn flow(sample: &Sample, report: &Report) -> Markup {
 }
 
 /// Renders the card of a node, coloured by the worst finding about `subject`.
-fn card(report: &Report, subject: &str, status: &str, host: &str, lines: Facts) -> Markup {
+fn card(report: &Report, subject: &str, status: &str, host: &str, lines: Facts) -> Html {
     let own = report.findings.iter().filter(|finding| finding.subject == subject);
     let worst =
         own.map(|finding| finding.severity).max().filter(|severity| *severity > Severity::Note);
@@ -77,7 +77,7 @@ fn node_card<T>(
     node: &Node<T>,
     version: Option<&String>,
     lines: Facts,
-) -> Markup {
+) -> Html {
     let status = if node.server.answer.failure().is_some() {
         "no answer"
     } else {
@@ -90,7 +90,7 @@ fn node_card<T>(
     card(report, &format!("{kind} {}", node.entry.node_id), status, &host, lines)
 }
 
-fn tidb_card(state: &State, report: &Report, node: &TidbNode) -> Markup {
+fn tidb_card(state: &State, report: &Report, node: &TidbNode) -> Html {
     let binlogs = match (node.entry.binlog_status, node.has_binlog()) {
         (BinlogStatus::Skipping, _) => "skipped",
         (_, Some(true)) => "sent",
@@ -98,17 +98,17 @@ fn tidb_card(state: &State, report: &Report, node: &TidbNode) -> Markup {
         (_, Some(false)) => "off",
         (_, None) => "not known",
     };
-    let mut lines = vec![("Binlogs", binlogs.render())];
+    let mut lines = vec![("Binlogs", binlogs.to_html())];
     if let Some(tidb) = node.server.answer.given().filter(|tidb| tidb.has_binlog) {
         lines.push((
             "On error",
-            if tidb.ignores_errors { "skips binlogs" } else { "fails the commit" }.render(),
+            if tidb.ignores_errors { "skips binlogs" } else { "fails the commit" }.to_html(),
         ));
     }
     card(report, &format!("TiDB {}", node.entry.address()), "runs", &node.entry.version, lines)
 }
 
-fn pump_card(sample: &Sample, report: &Report, node: &Node<Pump>) -> Markup {
+fn pump_card(sample: &Sample, report: &Report, node: &Node<Pump>) -> Html {
     let state = &*sample.state;
     let Answer::Given(pump) = &node.server.answer else {
         return node_card(report, "pump", node, None, vec![("Lag", lag(state, node.position()))]);
@@ -161,7 +161,7 @@ fn pump_card(sample: &Sample, report: &Report, node: &Node<Pump>) -> Markup {
         lines.push(("Disk", disk(found)));
     }
     if !node.is_original() {
-        lines.push(("Waits for", pump_waits_for(state, node, pump).render()));
+        lines.push(("Waits for", pump_waits_for(state, node, pump).to_html()));
     }
     node_card(report, "pump", node, pump.version.as_ref(), lines)
 }
@@ -179,7 +179,7 @@ fn pump_waits_for(state: &State, node: &Node<Pump>, pump: &Pump) -> String {
     }
 }
 
-fn disk(disk: Disk) -> Markup {
+fn disk(disk: Disk) -> Html {
     html! {
         (ByteSize(disk.available)) " free"
         @if let Some(full_in) = disk.full_in { ", full in " (duration_text(full_in)) }
@@ -187,7 +187,7 @@ fn disk(disk: Disk) -> Markup {
     }
 }
 
-fn drainer_card(sample: &Sample, report: &Report, node: &Node<Drainer>) -> Markup {
+fn drainer_card(sample: &Sample, report: &Report, node: &Node<Drainer>) -> Html {
     let state = &*sample.state;
     let drainer = node.server.answer.given();
     let mut lines = Facts::new();
@@ -206,16 +206,16 @@ fn drainer_card(sample: &Sample, report: &Report, node: &Node<Drainer>) -> Marku
     }
     let status = drainer.and_then(|drainer| drainer.status.as_ref());
     if let Some(status) = status.filter(|status| !status.waits_for.is_empty()) {
-        lines.push(("Waits for", status.waits_for.render()));
+        lines.push(("Waits for", status.waits_for.to_html()));
     }
     node_card(report, "drainer", node, drainer.and_then(|drainer| drainer.version.as_ref()), lines)
 }
 
-fn destination_card(node: &Node<Drainer>) -> Markup {
+fn destination_card(node: &Node<Drainer>) -> Html {
     let status = node.server.answer.given().and_then(|drainer| drainer.status.as_ref());
     let mut lines = Facts::new();
     if let Some(checkpoint) = node.position() {
-        lines.push(("Checkpoint", time_text(checkpoint.ts()).render()));
+        lines.push(("Checkpoint", time_text(checkpoint.ts()).to_html()));
     }
     if let Some(status) =
         status.filter(|status| !(status.accepted_gaps.is_empty() && status.skips.is_empty()))
@@ -238,14 +238,14 @@ fn destination_card(node: &Node<Drainer>) -> Markup {
     }
 }
 
-fn lag(state: &State, position: Option<CommitTs>) -> Markup {
+fn lag(state: &State, position: Option<CommitTs>) -> Html {
     let position = position.filter(|position| *position != CommitTs::ZERO);
     position
         .map_or("not known".to_owned(), |position| duration_text(state.age(position.ts())))
-        .render()
+        .to_html()
 }
 
-fn per_second(rate: Option<f64>, unit: &str) -> Markup {
+fn per_second(rate: Option<f64>, unit: &str) -> Html {
     match rate {
         Some(rate) => {
             let decimals: usize = if rate > 0.0 && rate < 10.0 { 1 } else { 0 };

@@ -3,7 +3,7 @@
 
 use binlog_range::{Error, RangeFeed};
 use binlog_types::CommitTs;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::summary;
 use crate::health::{Restorable, Restore, Verdict, time_text};
@@ -19,7 +19,7 @@ pub(super) fn judge(feed: &Result<RangeFeed, Error>) -> Restore {
     }
 }
 
-pub(super) fn describe(feed: &Result<RangeFeed, Error>) -> Markup {
+pub(super) fn describe(feed: &Result<RangeFeed, Error>) -> Html {
     let restore = judge(feed);
     let Ok(feed) = feed else { return summary::verdict(&restore) };
     let time = |ts: CommitTs| {

@@ -1,11 +1,11 @@
 //! The top of the page: whether a restore is possible, and the findings.
 
 use binlog_status_page::page::{Tone, badge};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::health::{Finding, Restore, Severity, Verdict};
 
-pub(super) fn verdict(restore: &Restore) -> Markup {
+pub(super) fn verdict(restore: &Restore) -> Html {
     let tone = match restore.verdict {
         Verdict::Yes => Tone::Good,
         Verdict::Partly | Verdict::Unknown => Tone::Warning,
@@ -26,7 +26,7 @@ pub(super) fn tone(severity: Severity) -> Tone {
     }
 }
 
-pub(super) fn findings(findings: &[Finding]) -> Markup {
+pub(super) fn findings(findings: &[Finding]) -> Html {
     html! {
         @if !findings.is_empty() {
             table.checks aria-label="Findings" {
@@ -43,7 +43,7 @@ pub(super) fn findings(findings: &[Finding]) -> Markup {
 }
 
 /// Marks what is between backticks as code.
-pub(super) fn with_commands(text: &str) -> Markup {
+pub(super) fn with_commands(text: &str) -> Html {
     html! {
         @for (index, part) in text.split('`').enumerate() {
             @if index % 2 == 1 { code { (part) } } @else { (part) }

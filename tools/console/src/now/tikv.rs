@@ -3,14 +3,14 @@
 
 use binlog_range::{Error, RangeFeed};
 use binlog_status_page::page::Tone;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::samples::Sample;
 use super::{flow, source, summary};
 use crate::health::Report;
 use crate::parts::notice;
 
-pub(super) fn describe(feed: &Result<RangeFeed, Error>, sample: &Sample) -> Markup {
+pub(super) fn describe(feed: &Result<RangeFeed, Error>, sample: &Sample) -> Html {
     let state = &sample.state;
     let hold = format!(
         "TiKV keeps its old versions only until its GC. {} keeps them for longer.",

@@ -5,12 +5,12 @@ use binlog_render::masks::Masks;
 use binlog_rescue::{GroupAnswers, Request, time_of};
 use binlog_status_page::page::Tone;
 use binlog_txn_correlation::{Group, Label, Reason};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::text;
 
 /// An open question shows its proposed answer. An undecided one has none until the user clicks.
-pub(super) fn table(request: &Request, masks: &Masks) -> Markup {
+pub(super) fn table(request: &Request, masks: &Masks) -> Html {
     let as_of = request.answers.as_of;
     let command =
         GroupAnswers { as_of, ..GroupAnswers::default() }.command(&request.unanswered_command);
@@ -23,7 +23,7 @@ pub(super) fn table(request: &Request, masks: &Masks) -> Markup {
     }
 }
 
-fn row(group: &Group, masks: &Masks) -> Markup {
+fn row(group: &Group, masks: &Masks) -> Html {
     let (tone, label, is_checked) = match group.label {
         Label::Mistake => (Tone::Bad, "mistake", true),
         Label::Question if group.is_undecided() => (Tone::Warning, "undecided", false),

@@ -3,14 +3,14 @@
 use binlog_hints::common_flags::table_argument;
 use binlog_status_page::page::Tone;
 use binlog_undo::UndoReport;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::parts::notice;
 use crate::scope::Scope;
 use crate::text;
 
 /// Names their tables, and links to an undo that has them.
-pub(super) fn left_out(report: &UndoReport, scope: &Scope) -> Markup {
+pub(super) fn left_out(report: &UndoReport, scope: &Scope) -> Html {
     let lines = report.cascade_lines();
     if lines.is_empty() {
         return html! {};

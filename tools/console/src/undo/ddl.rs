@@ -12,7 +12,7 @@ use binlog_range::Source;
 use binlog_status_page::page::Tone;
 use binlog_types::CommitTs;
 use binlog_undo::UndoReport;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::command::Command;
 use crate::console::Console;
@@ -28,7 +28,7 @@ pub(super) async fn offers(
     console: &Console,
     report: &UndoReport,
     scope: &Scope,
-) -> anyhow::Result<Markup> {
+) -> anyhow::Result<Html> {
     let settings = &console.settings.window;
     let mut sections = Vec::new();
     let mut backups = Vec::new();
@@ -89,7 +89,7 @@ impl Offer<'_> {
         &self.losses[..self.losses.len().min(MAX_NAMED_TABLES)]
     }
 
-    fn what_is_lost(&self) -> Markup {
+    fn what_is_lost(&self) -> Html {
         let more = self.losses.len() - self.named_losses().len();
         html! {
             @for loss in self.named_losses() { div { code { (loss.table) } " " (loss.cause) "." } }
@@ -97,7 +97,7 @@ impl Offer<'_> {
         }
     }
 
-    fn commands(&self, backup: Option<&Path>) -> anyhow::Result<Markup> {
+    fn commands(&self, backup: Option<&Path>) -> anyhow::Result<Html> {
         let ddl = Scope {
             table: self.scope.table.clone(),
             txn: self.commit_ts.to_string(),
@@ -124,7 +124,7 @@ impl Offer<'_> {
         })
     }
 
-    fn other_ways(&self, report: &UndoReport, flashbacks: &[String]) -> Markup {
+    fn other_ways(&self, report: &UndoReport, flashbacks: &[String]) -> Html {
         // TiKV keeps too little history to rebuild a table.
         let is_tikv = matches!(self.console.settings.window.range.source, Source::Tikv);
         let moment = report.restore_before.filter(|_| !is_tikv);

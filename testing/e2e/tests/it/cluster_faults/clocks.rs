@@ -26,7 +26,9 @@ impl WallClock {
         let link = site.path("wall_clock");
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/cluster_faults/wall_clock.c");
         let mut cc = Command::new("cc");
-        cc.args(["-std=c23", "-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]).arg(&library).arg(source);
+        cc.args(["-std=c23", "-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"])
+            .arg(&library)
+            .arg(source);
         assert!(cc.status().unwrap().success(), "{cc:?}");
         site.env = vec![
             ("LD_PRELOAD", library.display().to_string()),

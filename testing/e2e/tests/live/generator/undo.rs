@@ -323,8 +323,7 @@ impl Script {
 
     fn some_write(&mut self) {
         let count = self.random.random_range(1..=4);
-        let rows: Vec<Row> =
-            self.rows().choose_multiple(&mut self.random, count).cloned().collect();
+        let rows: Vec<Row> = self.rows().sample(&mut self.random, count).cloned().collect();
         let Some(mut row) = rows.first().cloned() else { return self.insert() };
         let column = self.random.random_range(0..row.len());
         let value = self.value(column);
@@ -406,7 +405,7 @@ impl Script {
     /// Writes a value that no row has had. Without a key, that would be a new row.
     fn race(&mut self) {
         if self.history.definition(self.table).key().is_some() {
-            for row in self.rows().choose_multiple(&mut self.random, 2) {
+            for row in self.rows().sample(&mut self.random, 2) {
                 self.update(row, PLAIN, &parse_value("99"));
             }
         }

@@ -57,8 +57,9 @@ fn all_of(targets: &mut Targets) -> Result<Vec<Target>> {
 }
 
 fn left_rows(targets: &[Target]) -> Vec<String> {
-    let line =
-        |one: &Target| Some(format!("{}: {}", one.name(&Default::default()), one.why_left()?));
+    let line = |one: &Target| {
+        Some(format!("{}: {}", one.name(&Default::default()), one.why_not_restored()?))
+    };
     targets.iter().filter_map(line).collect()
 }
 
@@ -355,7 +356,8 @@ impl Site for PureSite<'_> {
         let orphans = self.tidb.orphans();
         PureSite::write(self, &writes, &run.id, 100)?;
         PureSite::write(self, &with(Fate::Move), "ddl-1", 100)?;
-        let done = all.iter().filter(|one| one.why_left().is_none()).flat_map(|one| &one.old_rows);
+        let done =
+            all.iter().filter(|one| one.why_not_restored().is_none()).flat_map(|one| &one.old_rows);
         let deletes = done.map(|old| {
             let (_, side, rows) = &self.copies[old.copy];
             RowChange {

@@ -124,7 +124,7 @@ impl Transactions {
 
     pub(crate) fn begin(&mut self, keys: &[Key], may_pipeline: bool, rng: &mut SmallRng) {
         let count = if rng.random_bool(0.1) { keys.len() } else { rng.random_range(1..=4) };
-        let written: Vec<Key> = keys.choose_multiple(rng, count).cloned().collect();
+        let written: Vec<Key> = keys.sample(rng, count).cloned().collect();
         let start_ts = self.next_ts();
         let modes = [Mode::OnePhase, Mode::TwoPhase, Mode::Async, Mode::Pipelined(4)];
         let mode = *modes[..3 + usize::from(may_pipeline)].choose(rng).unwrap();

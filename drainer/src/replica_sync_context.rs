@@ -12,7 +12,7 @@ use crate::context::Context;
 use crate::settings::destination::Output;
 
 /// Returns `None` if the downstream is not a database.
-pub(crate) fn upkeep_context(context: &Arc<Context>) -> Option<Arc<UpkeepContext>> {
+pub(crate) fn replica_sync_context(context: &Arc<Context>) -> Option<Arc<UpkeepContext>> {
     let Context { settings, cluster, .. } = &**context;
     let Output::Database(destination) = &settings.destination else { return None };
     Some(Arc::new(UpkeepContext {
@@ -39,7 +39,7 @@ pub(crate) fn upkeep_context(context: &Arc<Context>) -> Option<Arc<UpkeepContext
 
 /// Releases replica maintenance's hold on TiKV's GC, unless the next run needs it.
 pub(crate) async fn release_gc(context: &Arc<Context>) {
-    if let Some(context) = upkeep_context(context) {
+    if let Some(context) = replica_sync_context(context) {
         binlog_replica_sync::release_gc(&context).await;
     }
 }
