@@ -1,20 +1,16 @@
 //! Undoes captured traffic of a real TiDB. The result must be what TiDB contained before.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::meta::{job_history_range, objects_of_job};
 use binlog_catalog::{
-    ChangeKind, Chunk, ColumnType, Event, Interpreted, Interpreter, Row, RowChange, Start,
-    TableBuilder, TableFilter, TableRef, Transaction, Value,
+    ChangeKind, Chunk, ColumnType, Event, Row, RowChange, TableBuilder, TableFilter, TableRef,
+    Transaction, Value,
 };
 use binlog_condition::Condition;
 use binlog_error::undo::UndoError;
 use binlog_net_changes::MemoryLimits;
-use binlog_proto::binlog::{Binlog, BinlogType};
-use binlog_proto::prewrite_body;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
 use binlog_render::masks::Masks;
 use binlog_runner::counts::RowCounts;
@@ -22,54 +18,19 @@ use binlog_sink::{Sink, SinkOptions};
 use binlog_sql_client::{Destination, MySqlDestination, Session};
 use binlog_storage::{Options, Store, Write};
 use binlog_testkit::{
-    Comparison, DatabaseContents, SqlServer, TableContents, assert_same, fixtures, wait_until,
+    Comparison, DatabaseContents, SqlServer, TableContents, assert_same, decoded, fixtures,
+    wait_until,
 };
 use binlog_types::{
     ClusterId, CommitTs, NodeId, Range, SchemaVersion, StartTs, SystemClock, TableId, TransactionId,
 };
-use prost::Message;
 
 use super::*;
 
 pub(super) fn events(name: &str) -> Vec<Event> {
-    let (start, end) = job_history_range();
-    let jobs =
-        fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
-    let objects: Vec<_> = jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
-    let complete = objects.iter().map(|o| o.schema_version).max().unwrap_or(0);
-    let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
-    interpreter.add_schema_objects(objects, SchemaVersion(complete)).unwrap();
-    let mut prewrites = BTreeMap::new();
-    let mut records = Vec::new();
-    for frame in fixtures::writes(name).unwrap() {
-        let binlog = Binlog::decode(frame.payload).unwrap();
-        match binlog.tp() {
-            BinlogType::Prewrite => {
-                prewrites.insert(binlog.start_ts, prewrite_body(&binlog));
-            }
-            BinlogType::Commit => {
-                records.push((
-                    binlog.commit_ts,
-                    binlog.start_ts,
-                    prewrites.remove(&binlog.start_ts).unwrap(),
-                ));
-            }
-            _ => {}
-        }
-    }
-    records.sort_by_key(|(commit_ts, start_ts, _)| (*commit_ts, *start_ts));
     let filter = TableFilter::user_tables(&[], &[], &[], &[]).unwrap();
-    let mut events = Vec::new();
-    for (commit_ts, start_ts, body) in records {
-        let start_ts = StartTs::new(start_ts as u64);
-        let commit_ts = CommitTs::new(commit_ts as u64);
-        if let Interpreted::Event(event) =
-            interpreter.interpret(start_ts, commit_ts, &body).unwrap()
-        {
-            events.extend(binlog_pump_client::filter_event(event, &filter));
-        }
-    }
-    events
+    let events = decoded::events(name).into_iter();
+    events.filter_map(|event| binlog_pump_client::filter_event(event, &filter)).collect()
 }
 
 pub(super) fn mark(name: &str, mark: &str) -> CommitTs {

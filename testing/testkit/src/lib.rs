@@ -7,6 +7,7 @@
 //!
 //! - [`fixtures`] reads the captures in `testdata/`. [`Replayer`] sends a capture to pumps as TiDB
 //!   did.
+//! - [`decoded`] turns a capture into transactions and events.
 //! - [`change_feed`] plays recordings of TiKV's change feed. [`Recording`] writes new captures of
 //!   both kinds.
 //! - [`DatabaseContents`] holds the tables of a database. [`assert_same`] compares two of them.
@@ -41,6 +42,7 @@ mod compare;
 pub mod console;
 mod contents;
 mod contract;
+pub mod decoded;
 pub mod docs;
 mod etcd;
 mod fake_cluster;

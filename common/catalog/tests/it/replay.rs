@@ -2,44 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use binlog_catalog::meta::{job_history_range, objects_of_job};
 use binlog_catalog::{
-    ChangeKind, Column, Event, Interpreted, Interpreter, Row, RowChange, SchemaChange, SkipReason,
-    Start, Table, TableKind, TableRef, Value, tp,
+    ChangeKind, Column, Event, Interpreted, Row, RowChange, SchemaChange, SkipReason, Start, Table,
+    TableKind, TableRef, Value, tp,
 };
-use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_proto::kvrpcpb::Op;
-use binlog_proto::store::SchemaObject;
-use binlog_proto::{PrewriteBody, prewrite_body};
+use binlog_testkit::decoded::{Record, interpreter, pair};
 use binlog_testkit::{DatabaseContents, TableContents, fixtures};
-use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId, Ts};
-use prost::Message;
-
-/// A committed transaction.
-pub(crate) struct Record {
-    pub(crate) start_ts: StartTs,
-    pub(crate) commit_ts: CommitTs,
-    pub(crate) body: PrewriteBody,
-}
+use binlog_types::{CommitTs, SchemaVersion, TableId, Ts};
 
 /// All committed transactions of a capture, in order of commit_ts.
 pub(crate) fn records(name: &str) -> Vec<Record> {
-    let mut prewrites = BTreeMap::new();
-    let mut out = Vec::new();
-    for frame in fixtures::writes(name).unwrap() {
-        let binlog = Binlog::decode(frame.payload).unwrap();
-        match binlog.tp() {
-            BinlogType::Prewrite => {
-                prewrites.insert(binlog.start_ts, prewrite_body(&binlog));
-            }
-            BinlogType::Commit => out.push(Record {
-                start_ts: StartTs::new(binlog.start_ts as u64),
-                commit_ts: CommitTs::new(binlog.commit_ts as u64),
-                body: prewrites.remove(&binlog.start_ts).expect("a commit follows its prewrite"),
-            }),
-            _ => {}
-        }
-    }
+    let (mut out, mut prewrites) = pair(name);
     // These transactions lack their commit binlog. TiKV's answers say whether they committed.
     let answers = if name == "crash" { fixtures::mvcc(name).unwrap() } else { Vec::new() };
     for answer in answers {
@@ -54,17 +28,6 @@ pub(crate) fn records(name: &str) -> Vec<Record> {
     }
     out.sort_by_key(|r| (r.commit_ts, r.start_ts));
     out
-}
-
-/// The schema objects of a capture's DDL jobs, and their newest schema version.
-pub(crate) fn history(name: &str) -> (Vec<SchemaObject>, SchemaVersion) {
-    let (start, end) = job_history_range();
-    let jobs =
-        fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
-    let objects: Vec<SchemaObject> =
-        jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
-    let complete = objects.iter().map(|o| o.schema_version).max().unwrap_or(0);
-    (objects, SchemaVersion(complete))
 }
 
 /// Tables in memory. Finds rows by their key; in keyless tables, by all values.
@@ -349,9 +312,7 @@ pub(crate) fn replay(
     points: &[(String, Ts)],
     mut at: impl FnMut(&str, &Memory),
 ) -> Memory {
-    let (objects, complete) = history(name);
-    let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
-    interpreter.add_schema_objects(objects, complete).unwrap();
+    let mut interpreter = interpreter(name, Start::Version(SchemaVersion(0)));
     let mut memory = Memory::default();
     let mut points = points.iter().peekable();
     for record in records(name) {

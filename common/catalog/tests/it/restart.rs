@@ -1,16 +1,10 @@
 //! Tests that an interpreter can start at any record and then returns the same events.
 
 use binlog_catalog::{Event, Interpreted, Interpreter, SchemaChange, Start, TableRef};
+use binlog_testkit::decoded::{Record, interpreter};
 use binlog_types::SchemaVersion;
 
-use crate::replay::{Record, history, records};
-
-fn interpreter(name: &str, start: Start) -> Interpreter {
-    let (objects, complete) = history(name);
-    let mut interpreter = Interpreter::new(start);
-    interpreter.add_schema_objects(objects, complete).unwrap();
-    interpreter
-}
+use crate::replay::records;
 
 fn next(interpreter: &mut Interpreter, record: &Record) -> Option<Event> {
     match interpreter.interpret(record.start_ts, record.commit_ts, &record.body).unwrap() {

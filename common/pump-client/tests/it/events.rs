@@ -3,26 +3,17 @@
 
 use std::time::Duration;
 
-use binlog_catalog::meta::{job_history_range, objects_of_job};
 use binlog_catalog::{Event, Start, TableFilter};
 use binlog_proto::binlog::{Binlog, PrewriteValue};
-use binlog_proto::store::SchemaObject;
 use binlog_proto::{PrewriteBody, prewrite_body};
 use binlog_pump_client::{Error, EventBatch, EventStream, Member};
-use binlog_testkit::{FakePump, fixtures};
+use binlog_testkit::{FakePump, decoded, fixtures};
 use binlog_types::CommitTs;
 use prost::Message as _;
 use tokio::time::timeout;
 
 use crate::member;
 use crate::stream::options;
-
-fn history(name: &str) -> Vec<SchemaObject> {
-    let (start, end) = job_history_range();
-    let jobs =
-        fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
-    jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect()
-}
 
 /// Fake pumps that hold what the Go implementation's pumps answered; with the number of records and
 /// the last commit_ts.
@@ -66,7 +57,7 @@ async fn next(stream: &mut EventStream) -> EventBatch {
 #[tokio::test]
 async fn every_record_of_a_capture_becomes_an_event_or_is_counted() {
     let (pumps, records, last) = pumps("txn", 3).await;
-    let objects = history("txn");
+    let (objects, _) = decoded::history("txn");
     let newest = objects.iter().map(|o| o.schema_version).max().unwrap();
     // Only one of the pumps knows the schema, and it is late.
     {
@@ -121,7 +112,7 @@ async fn every_record_of_a_capture_becomes_an_event_or_is_counted() {
 #[tokio::test]
 async fn what_the_filter_leaves_out_still_moves_the_stream() {
     let (pumps, records, last) = pumps("txn", 3).await;
-    let objects = history("txn");
+    let (objects, _) = decoded::history("txn");
     pumps[0].state.lock().complete = objects.iter().map(|o| o.schema_version).max().unwrap();
     pumps[0].state.lock().schema = objects;
     let only = [("bank".to_owned(), "accounts".to_owned())];
@@ -186,7 +177,7 @@ async fn an_undecodable_record_is_an_error_with_its_place() {
 #[tokio::test]
 async fn rows_of_tables_that_do_not_take_part_are_not_decoded() {
     let (pumps, records, last) = pumps("txn", 3).await;
-    let objects = history("txn");
+    let (objects, _) = decoded::history("txn");
     {
         let mut state = pumps[0].state.lock();
         state.complete = objects.iter().map(|o| o.schema_version).max().unwrap();

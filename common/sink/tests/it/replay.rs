@@ -1,15 +1,8 @@
 //! Replays a capture of a real TiDB as events.
 
-use std::collections::BTreeMap;
-
-use binlog_catalog::meta::{job_history_range, objects_of_job};
 use binlog_catalog::{Event, Interpreted, Interpreter, SchemaChange, SkipReason, Start};
-use binlog_proto::binlog::{Binlog, BinlogType};
-use binlog_proto::store::SchemaObject;
-use binlog_proto::{PrewriteBody, prewrite_body};
-use binlog_testkit::fixtures;
-use binlog_types::{CommitTs, SchemaVersion, StartTs};
-use prost::Message;
+use binlog_testkit::decoded;
+use binlog_types::SchemaVersion;
 
 const SYSTEM: [&str; 2] = ["mysql", "sys"];
 
@@ -35,39 +28,15 @@ pub(crate) fn events(name: &str) -> Vec<Event> {
 
 /// Like [`events`], with other settings of the interpreter.
 pub(crate) fn events_with(name: &str, set_up: impl FnOnce(&mut Interpreter)) -> Vec<Event> {
-    let (start, end) = job_history_range();
-    let jobs =
-        fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
-    let objects: Vec<SchemaObject> =
-        jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
-    let complete = objects.iter().map(|o| o.schema_version).max().unwrap_or(0);
+    let (objects, complete) = decoded::history(name);
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
     set_up(&mut interpreter);
-    interpreter.add_schema_objects(objects, SchemaVersion(complete)).unwrap();
+    interpreter.add_schema_objects(objects, complete).unwrap();
 
-    let mut prewrites: BTreeMap<i64, PrewriteBody> = BTreeMap::new();
-    let mut records = Vec::new();
-    for frame in fixtures::writes(name).unwrap() {
-        let binlog = Binlog::decode(frame.payload).unwrap();
-        match binlog.tp() {
-            BinlogType::Prewrite => {
-                prewrites.insert(binlog.start_ts, prewrite_body(&binlog));
-            }
-            BinlogType::Commit => {
-                let body =
-                    prewrites.remove(&binlog.start_ts).expect("a commit follows its prewrite");
-                records.push((binlog.commit_ts as u64, binlog.start_ts as u64, body));
-            }
-            _ => {}
-        }
-    }
-    records.sort_by_key(|(commit_ts, start_ts, _)| (*commit_ts, *start_ts));
+    let (records, _) = decoded::pair(name);
     let mut events = Vec::new();
-    for (commit_ts, start_ts, body) in records {
-        match interpreter
-            .interpret(StartTs::new(start_ts), CommitTs::new(commit_ts), &body)
-            .unwrap()
-        {
+    for record in records {
+        match interpreter.interpret(record.start_ts, record.commit_ts, &record.body).unwrap() {
             Interpreted::Event(Event::Ddl(mut ddl)) => {
                 ddl.changes.retain(|change| !SYSTEM.contains(&schema_of(change)));
                 events.push(Event::Ddl(ddl));

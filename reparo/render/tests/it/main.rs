@@ -9,50 +9,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use binlog_catalog::meta::{job_history_range, objects_of_job};
-use binlog_catalog::{Event, Interpreted, Interpreter, Start};
+use binlog_catalog::Event;
 use binlog_formats::files::{Archive, Decoder};
-use binlog_proto::binlog::{Binlog, BinlogType};
-use binlog_proto::prewrite_body;
 use binlog_render::Format;
+use binlog_testkit::decoded::events;
 use binlog_testkit::fixtures;
-use binlog_types::{CommitTs, Range, SchemaVersion, StartTs};
-use prost::Message;
-
-/// The events of a capture, as a drainer reads them from the pumps.
-fn events(capture: &str) -> Vec<Event> {
-    let (start, end) = job_history_range();
-    let jobs = fixtures::meta(capture)
-        .unwrap()
-        .into_iter()
-        .filter(|(key, _)| (&start..&end).contains(&key));
-    let objects: Vec<_> = jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
-    let complete = objects.iter().map(|object| object.schema_version).max().unwrap_or(0);
-    let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
-    interpreter.add_schema_objects(objects, SchemaVersion(complete)).unwrap();
-
-    let mut prewrites = BTreeMap::new();
-    let mut commits = BTreeMap::new();
-    for write in fixtures::writes(capture).unwrap() {
-        let binlog = Binlog::decode(write.payload).unwrap();
-        match binlog.tp() {
-            BinlogType::Prewrite => drop(prewrites.insert(binlog.start_ts, prewrite_body(&binlog))),
-            BinlogType::Commit => drop(commits.insert((binlog.commit_ts, binlog.start_ts), ())),
-            _ => {}
-        }
-    }
-    let mut events = Vec::new();
-    for (commit_ts, start_ts) in commits.into_keys() {
-        let commit = CommitTs::new(commit_ts as u64);
-        let start = StartTs::new(start_ts as u64);
-        if let Interpreted::Event(event) =
-            interpreter.interpret(start, commit, &prewrites[&start_ts]).unwrap()
-        {
-            events.push(event);
-        }
-    }
-    events
-}
+use binlog_types::{CommitTs, Range};
 
 fn written(format: Format, events: &[Event]) -> String {
     let mut out = format.header().as_bytes().to_vec();

@@ -1,55 +1,22 @@
 //! Writes the events of captured traffic, and expects the same events back.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use binlog_catalog::meta::{job_history_range, objects_of_job};
-use binlog_catalog::{
-    ChangeKind, Chunk, Ddl, Event, Interpreted, Interpreter, RowChange, Start, Transaction, Value,
-};
+use binlog_catalog::{ChangeKind, Chunk, Ddl, Event, RowChange, Transaction, Value};
 use binlog_formats::files::{Archive, Decoder, Error, Writer, has_definition};
-use binlog_proto::binlog::{Binlog, BinlogType};
-use binlog_proto::prewrite_body;
-use binlog_testkit::fixtures;
-use binlog_types::{CommitTs, Doubt, DoubtCause, Range, SchemaVersion, StartTs, Zone};
+use binlog_testkit::{decoded, fixtures};
+use binlog_types::{CommitTs, Doubt, DoubtCause, Range, StartTs, Zone};
 use jiff::tz::TimeZone;
-use prost::Message as _;
 
 use crate::files::all;
 use crate::files::writer::{options, paths, text};
 
 /// The events of a capture that change something.
 fn events_of_pumps(capture: &str) -> Vec<Event> {
-    let (start, end) = job_history_range();
-    let jobs = fixtures::meta(capture)
-        .unwrap()
-        .into_iter()
-        .filter(|(key, _)| (&start..&end).contains(&key));
-    let objects: Vec<_> = jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
-    let complete = objects.iter().map(|object| object.schema_version).max().unwrap();
-    let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
-    interpreter.add_schema_objects(objects, SchemaVersion(complete)).unwrap();
-    let mut prewrites = BTreeMap::new();
-    let mut records = BTreeMap::new();
-    for write in fixtures::writes(capture).unwrap() {
-        let binlog = Binlog::decode(write.payload).unwrap();
-        let identity =
-            (CommitTs::new(binlog.commit_ts as u64), StartTs::new(binlog.start_ts as u64));
-        match binlog.tp() {
-            BinlogType::Prewrite => prewrites.insert(identity.1, prewrite_body(&binlog)),
-            BinlogType::Commit => records.insert(identity, prewrites.remove(&identity.1).unwrap()),
-            _ => None,
-        };
-    }
-    let events = records.iter().filter_map(|((commit_ts, start_ts), body)| {
-        match interpreter.interpret(*start_ts, *commit_ts, body).unwrap() {
-            Interpreted::Event(Event::Ddl(ddl)) if ddl.changes.is_empty() => None,
-            Interpreted::Event(event) => Some(event),
-            _ => None,
-        }
-    });
-    events.collect()
+    let mut events = decoded::events(capture);
+    events.retain(|event| !matches!(event, Event::Ddl(ddl) if ddl.changes.is_empty()));
+    events
 }
 
 fn write(dir: &Path, max_file_bytes: u64, events: &[Event]) {

@@ -1,20 +1,13 @@
 //! The changes of a real TiDB, with all column types and many DDLs.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use binlog_catalog::meta::{job_history_range, objects_of_job};
-use binlog_catalog::{
-    ChangeKind, Column, Event, Interpreted, Interpreter, Start, Transaction, Value, tp,
-};
+use binlog_catalog::{ChangeKind, Column, Event, Transaction, Value, tp};
 use binlog_formats::files::{Archive, Decoder};
-use binlog_proto::binlog::{Binlog, BinlogType};
-use binlog_proto::prewrite_body;
-use binlog_testkit::{Comparison, TableContents, assert_same, fixtures};
-use binlog_types::{CommitTs, Range, SchemaVersion, StartTs};
+use binlog_testkit::{Comparison, TableContents, assert_same, decoded, fixtures};
+use binlog_types::{CommitTs, Range};
 use jiff::tz::TimeZone;
-use prost::Message as _;
 use tempfile::TempDir;
 
 use crate::parquet_files::reader::{Row, hex, history, rows, types, without_zero_fraction};
@@ -22,35 +15,11 @@ use crate::parquet_files::support::{run, settings};
 
 /// The transactions of a capture, as reparo reads them from pumps.
 fn from_pumps(capture: &str) -> Vec<Transaction> {
-    let (start, end) = job_history_range();
-    let jobs = fixtures::meta(capture)
-        .unwrap()
-        .into_iter()
-        .filter(|(key, _)| (&start..&end).contains(&key));
-    let objects: Vec<_> = jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
-    let complete = objects.iter().map(|object| object.schema_version).max().unwrap_or(0);
-    let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
-    interpreter.add_schema_objects(objects, SchemaVersion(complete)).unwrap();
-    let mut prewrites = BTreeMap::new();
-    let mut commits = Vec::new();
-    for write in fixtures::writes(capture).unwrap() {
-        let binlog = Binlog::decode(write.payload).unwrap();
-        match binlog.tp() {
-            BinlogType::Prewrite => drop(prewrites.insert(binlog.start_ts, prewrite_body(&binlog))),
-            BinlogType::Commit => commits.push((binlog.commit_ts, binlog.start_ts)),
-            _ => {}
-        }
-    }
-    commits.sort_unstable();
-    let transaction = |(commit_ts, start_ts): (i64, i64)| {
-        let commit = CommitTs::new(commit_ts as u64);
-        let start = StartTs::new(start_ts as u64);
-        match interpreter.interpret(start, commit, &prewrites[&start_ts]).unwrap() {
-            Interpreted::Event(Event::Transaction(txn)) => Some(txn),
-            _ => None,
-        }
+    let transaction = |event| match event {
+        Event::Transaction(txn) => Some(txn),
+        _ => None,
     };
-    commits.into_iter().filter_map(transaction).collect()
+    decoded::events(capture).into_iter().filter_map(transaction).collect()
 }
 
 /// The transactions in the binlog files that the Go drainer wrote for a capture.
