@@ -8,12 +8,12 @@ use std::time::Duration;
 use binlog_catalog::encode::{Mutation, delete_row, insert_row, prewrite_value};
 use binlog_formats::messages::message;
 use binlog_proto::binlog::{Binlog, BinlogType};
-use binlog_testkit::{Client, KafkaBroker, Mariadb, Process, wait_until};
+use binlog_testkit::{Client, KafkaBroker, Mariadb, Process, schema_of, wait_until};
 use binlog_types::{SchemaVersion, TableId};
 use prost::Message as _;
 use tokio::task::block_in_place;
 
-use crate::large::{row, schema, table};
+use crate::large::{row, table};
 use crate::site::Site;
 
 const LIMIT: Duration = Duration::from_secs(120);
@@ -94,7 +94,7 @@ async fn a_transaction_is_one_message_or_stops_the_drainer() {
     let broker = KafkaBroker::start(&[]).unwrap();
     let pump = site.pump("pump").await;
     let mut client = Client::connect(&pump.addr().to_string()).await;
-    client.put_schema(schema(&[&table(10, "t", 2, false)]), 2).await;
+    client.put_schema(schema_of(&[&table(10, "t", 2, false)]), 2).await;
     let topic = format!("{}_obinlog", client.hello.cluster_id);
     let already_sent = commit(&mut client, &[1]).await;
     let small = commit(&mut client, &[2]).await;
@@ -147,7 +147,7 @@ async fn the_checkpoint_of_the_original_may_be_in_a_database() {
     let server = Mariadb::start().unwrap();
     let pump = site.pump("pump").await;
     let mut client = Client::connect(&pump.addr().to_string()).await;
-    client.put_schema(schema(&[&table(10, "t", 2, false)]), 2).await;
+    client.put_schema(schema_of(&[&table(10, "t", 2, false)]), 2).await;
     let already_sent = commit(&mut client, &[1]).await;
     let new = commit(&mut client, &[2]).await;
     let json = |ts: u64| {
@@ -188,7 +188,7 @@ async fn a_deleted_row_has_the_values_of_its_virtual_columns() {
     let mut client = Client::connect(&pump.addr().to_string()).await;
     let mut table = table(10, "t", 2, false);
     table.columns[1].generated_expr = "hex(`id`)".to_owned();
-    client.put_schema(schema(&[&table]), 2).await;
+    client.put_schema(schema_of(&[&table]), 2).await;
     let delete = delete_row(&table, 1, &row(10, "A")).unwrap();
     let commit_ts = commit_changes(&mut client, vec![vec![delete]]).await;
     block_in_place(|| {

@@ -8,13 +8,9 @@ use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use binlog_catalog::encode::{Mutation, delete_row, insert_row, prewrite_value, update_row};
-use binlog_catalog::meta::{
-    JobSpec, database_json, database_object, job_json, job_type, objects_of_job,
-};
-use binlog_catalog::{ColumnType, Database, Row, Table, TableBuilder, Value};
+use binlog_catalog::{ColumnType, Row, Table, TableBuilder, Value};
 use binlog_proto::PrewriteBody;
-use binlog_proto::store::SchemaObject;
-use binlog_testkit::{Client, SqlServer};
+use binlog_testkit::{Client, SqlServer, schema_of};
 use binlog_types::{SchemaVersion, TableId};
 use bytes::Bytes;
 
@@ -29,29 +25,6 @@ pub(crate) fn table(id: i64, name: &str, version: i64, keyed: bool) -> Table {
         .column("id", ColumnType::bigint())
         .column("v", ColumnType::varchar(4000));
     if keyed { table.primary_key(&["id"]).build() } else { table.build() }
-}
-
-/// A database, and a job for each of these tables.
-pub(crate) fn schema(tables: &[&Table]) -> Vec<SchemaObject> {
-    let database =
-        Database { id: 2, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
-    let mut objects = vec![database_object(&database_json(&database), SchemaVersion(1)).unwrap()];
-    for table in tables {
-        let spec = JobSpec {
-            id: 90 + table.id.0,
-            job_type: job_type::CREATE_TABLE,
-            schema_id: 2,
-            schema_name: "d",
-            table_id: table.id.0,
-            query: "create table …",
-            schema_version: table.version.0,
-            finished_ts: 3,
-            table: Some(table),
-            ..JobSpec::default()
-        };
-        objects.extend(objects_of_job(&job_json(&spec)).unwrap());
-    }
-    objects
 }
 
 pub(crate) fn row(id: i64, text: &str) -> Row {
@@ -146,7 +119,7 @@ async fn is_applied_once_within_the_budget(server: &SqlServer, workers: u32) {
 
     let keyed = table(10, "k", 2, true);
     let bare = table(11, "b", 3, false);
-    let schema = schema(&[&keyed, &bare]);
+    let schema = schema_of(&[&keyed, &bare]);
     server.sql("CREATE DATABASE d").unwrap();
     server.sql("CREATE TABLE d.k(id BIGINT PRIMARY KEY, v VARCHAR(4000))").unwrap();
     server.sql("CREATE TABLE d.b(id BIGINT, v VARCHAR(4000))").unwrap();

@@ -2,10 +2,10 @@
 
 use binlog_catalog::encode::{insert_row, prewrite_value};
 use binlog_proto::PrewriteBody;
-use binlog_testkit::{Client, eventually};
+use binlog_testkit::{Client, eventually, schema_of};
 use binlog_types::{CommitTs, NodeId, SchemaVersion};
 
-use crate::large::{row, schema, table};
+use crate::large::{row, table};
 use crate::replicate::http;
 use crate::site::Site;
 
@@ -33,7 +33,7 @@ async fn what_is_waited_for_is_named_and_what_is_not_wanted_is_left_out() {
     let second = table(11, "b", 3, false);
     let pump = site.pump("pump").await;
     let mut client = Client::connect(&pump.addr().to_string()).await;
-    client.put_schema(schema(&[&first]), 2).await;
+    client.put_schema(schema_of(&[&first]), 2).await;
     let mut commits = Vec::new();
     for body in [ddl(100), rows(1), ddl(101), rows(2), rows(3)] {
         commits.push(client.commit(body).await);
@@ -53,7 +53,7 @@ async fn what_is_waited_for_is_named_and_what_is_not_wanted_is_left_out() {
     assert!(refused.contains("\"code\": 3") && refused.contains("is not a commit_ts"), "{refused}");
     let taken = http(&addr, &format!("PUT /skip/{unwanted}")).await;
     assert!(taken.contains("\"code\": 200"), "{taken}");
-    client.put_schema(schema(&[&second]), 3).await;
+    client.put_schema(schema_of(&[&second]), 3).await;
     eventually("it does not go on", async || site.checkpoint().await.raw() >= last).await;
     assert_eq!((site.digest("d.k").await.rows, site.digest("d.b").await.rows), (2, 0));
     let refused = http(&addr, &format!("PUT /skip/{unwanted}")).await;
@@ -81,7 +81,7 @@ async fn an_order_for_a_stopped_drainer_leaves_the_table_in_doubt_until_it_is_tr
     let site = Site::new();
     let pump = site.pump("pump").await;
     let mut client = Client::connect(&pump.addr().to_string()).await;
-    client.put_schema(schema(&[&table(10, "k", 2, true)]), 2).await;
+    client.put_schema(schema_of(&[&table(10, "k", 2, true)]), 2).await;
     client.commit(ddl(100)).await;
     let unwanted = client.commit(rows(1)).await;
     let last = client.commit(rows(2)).await;

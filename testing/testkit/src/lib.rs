@@ -19,6 +19,7 @@
 //! - [`FakePump`] is a pump that can lose binlogs, break connections and refuse writes.
 //!   [`OriginalPump`] responds like a pump of the original. [`leave_value_log`] writes the files
 //!   that an original pump leaves behind.
+//! - [`job_value`], [`ddl_binlog`] and [`schema_of`] encode DDLs as TiDB does.
 //! - [`keeps_contract`] checks that a pump, fake or real, follows the protocol.
 //!
 //! Real servers and clients:
@@ -42,6 +43,7 @@ mod compare;
 pub mod console;
 mod contents;
 mod contract;
+mod ddl;
 pub mod decoded;
 pub mod docs;
 mod etcd;
@@ -76,6 +78,7 @@ pub use client::Client;
 pub use compare::{Comparison, assert_same};
 pub use contents::{DatabaseContents, Row, TableContents};
 pub use contract::{keeps_contract, keeps_pull_contract};
+pub use ddl::{ddl_binlog, job_value, schema_of};
 pub use etcd::Etcd;
 pub use fake_cluster::{FakeCluster, Outcome, RegionFault};
 pub use fake_pump::{CLUSTER, FakeIndex, FakePump, PumpState};

@@ -4,19 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use binlog_catalog::encode::{insert_row, prewrite_value};
-use binlog_catalog::meta::{
-    JobSpec, database_json, database_object, job_json, job_type, objects_of_job,
-};
 use binlog_catalog::{
-    ChangeKind, ColumnType, Database, Event, Start, Table, TableBuilder, Transaction, Value,
+    ChangeKind, ColumnType, Event, Start, Table, TableBuilder, Transaction, Value,
 };
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::Binlog;
-use binlog_proto::store::SchemaObject;
 use binlog_pump_client::{
     Error, EventBatch, EventFilter, EventStream, Member, SkippedCommits, StreamOptions,
 };
-use binlog_testkit::{FakePump, OriginalPump};
+use binlog_testkit::{FakePump, OriginalPump, schema_of};
 use binlog_types::{CommitTs, NodeId, SchemaVersion, TableId};
 use bytes::Bytes;
 use prost::Message as _;
@@ -35,25 +31,6 @@ fn table() -> Table {
         .column("v", ColumnType::varchar(4000))
         .primary_key(&["id"])
         .build()
-}
-
-fn schema() -> Vec<SchemaObject> {
-    let database =
-        Database { id: 2, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
-    let spec = JobSpec {
-        id: 100,
-        job_type: job_type::CREATE_TABLE,
-        schema_id: 2,
-        schema_name: "d",
-        table_id: 10,
-        schema_version: 2,
-        finished_ts: 3,
-        table: Some(&table()),
-        ..JobSpec::default()
-    };
-    let mut objects = vec![database_object(&database_json(&database), SchemaVersion(1)).unwrap()];
-    objects.extend(objects_of_job(&job_json(&spec)).unwrap());
-    objects
 }
 
 /// `rows` rows from `first` on.
@@ -76,7 +53,7 @@ async fn pump(name: &str, fragment: usize) -> FakePump {
     {
         let mut state = pump.state.lock();
         state.fragment = fragment;
-        state.schema = schema();
+        state.schema = schema_of(&[&table()]);
         state.complete = 2;
         state.records = BTreeMap::from([
             ((10, 9), body(0, 3)),
@@ -278,7 +255,7 @@ async fn large_messages_of_original_pumps_are_put_aside() {
     // One that tells the schema; the large ones of the two others wait for one another in the
     // merge.
     let ours = FakePump::start("ours").await;
-    ours.state.lock().schema = schema();
+    ours.state.lock().schema = schema_of(&[&table()]);
     ours.state.lock().complete = 2;
     ours.set_watermark(40);
     let one = vec![

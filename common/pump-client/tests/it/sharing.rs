@@ -3,17 +3,14 @@
 use std::time::Duration;
 
 use binlog_catalog::encode::{insert_row, prewrite_value};
-use binlog_catalog::meta::{
-    JobSpec, database_json, database_object, job_json, job_type, objects_of_job,
-};
 use binlog_catalog::{
-    CapturedTables, Chunk, ColumnType, Database, Event, Start, Table, TableBuilder, TableList,
-    Transaction, Value,
+    CapturedTables, Chunk, ColumnType, Event, Start, Table, TableBuilder, TableList, Transaction,
+    Value,
 };
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::{Fragment, ScanResponse};
 use binlog_pump_client::{EventStream, FeedMember, StreamOptions};
-use binlog_testkit::FakePump;
+use binlog_testkit::{FakePump, schema_of};
 use binlog_types::{CommitTs, NodeId, SchemaVersion, TableId};
 use bytes::Bytes;
 use prost::Message as _;
@@ -79,22 +76,8 @@ fn feed(tables: &[usize]) -> FeedMember {
 async fn schema_pump() -> FakePump {
     let pump = FakePump::start("old").await;
     let mut state = pump.state.lock();
-    let database = Database { id: 2, name: "d".into(), ..Database::default() };
-    state.schema.push(database_object(&database_json(&database), SchemaVersion(1)).unwrap());
-    for table in (0..ROWS.len()).map(table) {
-        let job = JobSpec {
-            id: 100 + table.id.0,
-            job_type: job_type::CREATE_TABLE,
-            schema_id: 2,
-            schema_name: "d",
-            table_id: table.id.0,
-            schema_version: table.version.0,
-            finished_ts: 3,
-            table: Some(&table),
-            ..JobSpec::default()
-        };
-        state.schema.extend(objects_of_job(&job_json(&job)).unwrap());
-    }
+    let tables = Vec::from_iter((0..ROWS.len()).map(table));
+    state.schema.extend(schema_of(&Vec::from_iter(&tables)));
     state.complete = 4;
     state.captured_after = Some(1);
     drop(state);

@@ -4,17 +4,12 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use binlog_catalog::encode::{insert_row, prewrite_value};
-use binlog_catalog::meta::{
-    JobSpec, database_json, database_object, job_json, job_type, objects_of_job,
-};
-use binlog_catalog::{
-    ChangeKind, ColumnType, Database, Event, Table, TableBuilder, Transaction, Value,
-};
+use binlog_catalog::{ChangeKind, ColumnType, Event, Table, TableBuilder, Transaction, Value};
 use binlog_index::{IndexDirectory, Indexer, Progress};
-use binlog_proto::store::SchemaObject;
 use binlog_proto::{PrewriteBody, encode_extra};
 use binlog_range::{Bounds, CheckedRange, ClusterAccess, Error, RangeFeed, RangeSettings, Source};
 use binlog_storage::{Commit, Options, Prewrite, SchemaEntry, Store, Write};
+use binlog_testkit::schema_of;
 use binlog_types::{ClusterId, CommitTs, NodeId, SchemaVersion, StartTs, SystemClock, TableId};
 use bytes::Bytes;
 use prost::Message as _;
@@ -28,25 +23,6 @@ fn table() -> Table {
         .column("v", ColumnType::varchar(4000))
         .primary_key(&["id"])
         .build()
-}
-
-fn schema() -> Vec<SchemaObject> {
-    let database =
-        Database { id: 2, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
-    let spec = JobSpec {
-        id: 100,
-        job_type: job_type::CREATE_TABLE,
-        schema_id: 2,
-        schema_name: "d",
-        table_id: 10,
-        schema_version: 2,
-        finished_ts: 3,
-        table: Some(&table()),
-        ..JobSpec::default()
-    };
-    let mut objects = vec![database_object(&database_json(&database), SchemaVersion(1)).unwrap()];
-    objects.extend(objects_of_job(&job_json(&spec)).unwrap());
-    objects
 }
 
 /// A transaction that inserts `rows` rows of 2 KB, the first with the id `first`.
@@ -90,7 +66,7 @@ pub(crate) fn store_through(pump: &str, transactions: &[Insert], end: CommitTs) 
     let mut options = Options::new(ClusterId(7), NodeId::new(pump).unwrap(), SystemClock::handle());
     options.oracle_ts = CommitTs::MAX;
     let store = Store::open(&path, options).unwrap();
-    let entries = schema().into_iter().map(|object| SchemaEntry {
+    let entries = schema_of(&[&table()]).into_iter().map(|object| SchemaEntry {
         kind: object.kind as u8,
         id: object.id,
         schema_version: SchemaVersion(object.schema_version),

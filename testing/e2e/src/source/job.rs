@@ -1,12 +1,15 @@
 //! A DDL job, with its JSON and its binlog.
 
-use anyhow::Context as _;
-use binlog_catalog::meta::{JobSpec, job_json};
+use binlog_catalog::meta::JobSpec;
 use binlog_catalog::{Database, Table};
 use binlog_proto::binlog::{Binlog, BinlogType};
+use binlog_testkit::{ddl_binlog, job_value};
 use binlog_types::{SchemaVersion, TableId};
 use bytes::Bytes;
-use serde_json::{Value, json};
+use serde_json::json;
+
+/// TiDB's state of a job that was rolled back.
+const ROLLBACK_DONE: u8 = 3;
 
 /// A DDL job.
 pub(super) struct Job<'a> {
@@ -33,7 +36,7 @@ impl Job<'_> {
         version: SchemaVersion,
         start_ts: u64,
     ) -> anyhow::Result<Vec<u8>> {
-        let json = job_json(&JobSpec {
+        let mut job = job_value(&JobSpec {
             id,
             job_type: self.kind,
             schema_id: self.database.id,
@@ -45,8 +48,12 @@ impl Job<'_> {
             finished_ts: start_ts,
             database: self.makes_database.then_some(self.database),
             table: self.table,
-        });
-        with_outcome(&json, self)
+        })?;
+        if !self.done {
+            job["state"] = ROLLBACK_DONE.into();
+        }
+        job["reorg_meta"] = json!({ "location": { "name": "UTC", "offset": self.offset } });
+        Ok(job.to_string().into_bytes())
     }
 
     /// The job's prewrite, without a start_ts.
@@ -54,31 +61,7 @@ impl Job<'_> {
         Binlog {
             tp: BinlogType::Prewrite as i32,
             prewrite_key: Some(Bytes::from_static(b"m")),
-            ddl_query: Some(Bytes::copy_from_slice(self.query.as_bytes())),
-            ddl_job_id: id,
-            ddl_schema_state: 5,
-            ..Binlog::default()
+            ..ddl_binlog(id, &self.query)
         }
     }
-}
-
-/// TiDB's state of a job that was rolled back.
-const ROLLBACK_DONE: u8 = 3;
-
-/// Completes the JSON of a job: its state, its partitions, and the time zone of its session.
-fn with_outcome(json: &[u8], job: &Job<'_>) -> anyhow::Result<Vec<u8>> {
-    let mut value: Value = serde_json::from_slice(json)?;
-    let fields = value.as_object_mut().context("a job is an object")?;
-    if !job.done {
-        fields.insert("state".to_owned(), ROLLBACK_DONE.into());
-    }
-    // The table's own JSON has its partitions.
-    if let (Some(table), Some(result)) =
-        (job.table, fields.get_mut("binlog").and_then(Value::as_object_mut))
-    {
-        result.insert("TableInfo".to_owned(), serde_json::from_slice(&table.json)?);
-    }
-    let location = json!({ "name": "UTC", "offset": job.offset });
-    fields.insert("reorg_meta".to_owned(), json!({ "location": location }));
-    Ok(value.to_string().into_bytes())
 }

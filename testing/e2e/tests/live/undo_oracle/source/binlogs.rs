@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
 use binlog_catalog::encode::{Mutation, delete_row, insert_row, prewrite_value, update_row};
-use binlog_catalog::meta::{JobSpec, job_json, job_type, objects_of_job};
+use binlog_catalog::meta::{JobSpec, job_type, objects_of_job};
 use binlog_catalog::{Database, Table, Value};
 use binlog_proto::binlog::Binlog;
 use binlog_proto::prewrite_body;
-use binlog_testkit::FakePump;
+use binlog_testkit::{FakePump, ddl_binlog, job_value};
 use binlog_types::{SchemaVersion, SystemClock};
 use prost::Message as _;
 
@@ -112,20 +112,10 @@ impl Binlogs {
         let id = self.version.0;
         let start_ts = self.last_ts + 1;
         let job = JobSpec { id, schema_version: id, start_ts, finished_ts: start_ts, ..job };
-        let mut json: serde_json::Value = serde_json::from_slice(&job_json(&job))?;
-        if let Some(table) = job.table {
-            // Only the table's own JSON has its partitions.
-            json["binlog"]["TableInfo"] = serde_json::from_slice(&table.json)?;
-        }
-        self.pump.state.lock().schema.extend(objects_of_job(json.to_string().as_bytes())?);
+        let json = job_value(&job)?.to_string();
+        self.pump.state.lock().schema.extend(objects_of_job(json.as_bytes())?);
         self.pump.state.lock().complete = id;
-        let ddl_query = Some(job.query.to_owned().into());
-        self.append(&Binlog {
-            ddl_query,
-            ddl_job_id: id,
-            ddl_schema_state: 5,
-            ..Binlog::default()
-        });
+        self.append(&ddl_binlog(id, job.query));
         Ok(())
     }
 
