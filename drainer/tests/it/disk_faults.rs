@@ -8,7 +8,7 @@ use binlog_formats::files::Archive;
 use binlog_formats::files::framing::list_files;
 use binlog_server::Pump;
 use binlog_testdisk::{Disk, SmallDisk, rounds, seed};
-use binlog_testkit::Process;
+use binlog_testkit::{Launch, Process};
 use binlog_types::{CommitTs, Range};
 use binlog_workload::{Limit, Options, Workload};
 use rand::rngs::StdRng;
@@ -37,22 +37,12 @@ impl Source {
     }
 
     fn drainer(&self, name: &str, disk: &Path, env: &[(&str, &str)]) -> Process {
-        let paths = [
-            ("cluster-dir", self.site.path("cluster")),
-            ("data-dir", disk.join("data")),
-            ("dest-dir", files(disk)),
-        ];
-        let flags = [
-            "-addr=127.0.0.1:0",
-            "-dest-db-type=file",
-            "-initial-commit-ts=0",
-            &format!("-node-id={name}"),
-        ];
-        let args = paths
-            .iter()
-            .map(|(flag, path)| format!("-{flag}={}", path.display()))
-            .chain(flags.map(str::to_owned));
-        Process::start_with_env(env!("CARGO_BIN_EXE_drainer"), args, env).unwrap()
+        let cluster = self.site.path("cluster");
+        Launch::embedded(env!("CARGO_BIN_EXE_drainer"), &cluster, disk.join("data"))
+            .path("-dest-dir", &files(disk))
+            .flags(&["-dest-db-type=file", "-initial-commit-ts=0", &format!("-node-id={name}")])
+            .start(env)
+            .unwrap()
     }
 
     /// Writes transactions until `done`.

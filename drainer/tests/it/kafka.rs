@@ -8,7 +8,7 @@ use std::time::Duration;
 use binlog_catalog::encode::{Mutation, delete_row, insert_row, prewrite_value};
 use binlog_formats::messages::message;
 use binlog_proto::binlog::{Binlog, BinlogType};
-use binlog_testkit::{Client, KafkaBroker, Mariadb, Process, schema_of, wait_until};
+use binlog_testkit::{Client, KafkaBroker, Launch, Mariadb, Process, schema_of, wait_until};
 use binlog_types::{SchemaVersion, TableId};
 use prost::Message as _;
 use tokio::task::block_in_place;
@@ -53,22 +53,17 @@ async fn commit_changes(client: &mut Client, transactions: Vec<Vec<Mutation>>) -
 
 /// Starts the program. `to` continues the section `[syncer.to]`.
 fn start(site: &Site, broker: &KafkaBroker, to: &str) -> Process {
-    let path = |name: &str| site.path(name).display().to_string();
+    let config = site.path("drainer.toml");
     let file = format!(
         "[syncer]\ndb-type = 'kafka'\n[syncer.to]\nkafka-addrs = '{}'\n{to}",
         broker.address()
     );
-    std::fs::write(path("drainer.toml"), file).unwrap();
-    let args = [
-        "-addr=127.0.0.1:0 -node-id=drainer-1 -initial-commit-ts=1 -memory-budget=1MiB".to_owned(),
-        format!(
-            "-cluster-dir={} -data-dir={} -config={}",
-            path("cluster"),
-            path("data"),
-            path("drainer.toml")
-        ),
-    ];
-    Process::start(env!("CARGO_BIN_EXE_drainer"), args.join(" ").split(' ')).unwrap()
+    std::fs::write(&config, file).unwrap();
+    Launch::embedded(env!("CARGO_BIN_EXE_drainer"), &site.path("cluster"), site.path("data"))
+        .flags(&["-node-id=drainer-1", "-initial-commit-ts=1", "-memory-budget=1MiB"])
+        .path("-config", &config)
+        .start(&[])
+        .unwrap()
 }
 
 /// The commit_ts and the number of rows of each message.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_testkit::{Process, free_port};
+use binlog_testkit::{Launch, free_port};
 
 use crate::site::Site;
 
@@ -28,20 +28,14 @@ async fn a_panic_in_any_task_stops_the_drainer() {
         "action log",
     ];
     for (number, task) in tasks.into_iter().enumerate() {
-        let args = [
-            format!("-config={}", config.display()),
-            format!("-cluster-dir={}", site.path("cluster").display()),
-            format!("-data-dir={}", site.path(&format!("data-{number}")).display()),
-            format!("-dest-dir={}", site.path(&format!("binlog-{number}")).display()),
-            format!("-node-id=drainer-{number}"),
-            format!("-mysql-addr=127.0.0.1:{}", free_port()),
-            format!("-metrics-addr=127.0.0.1:{}", free_port()),
-            "-addr=127.0.0.1:0".to_owned(),
-            "-dest-db-type=mysql-binlog".to_owned(),
-        ];
-        let env = [("BINLOG_TEST_PANIC_IN_TASK", task)];
-        let mut drainer =
-            Process::start_with_env(env!("CARGO_BIN_EXE_drainer"), args, &env).unwrap();
+        let data = site.path(&format!("data-{number}"));
+        let drainer = Launch::embedded(env!("CARGO_BIN_EXE_drainer"), &site.path("cluster"), data)
+            .path("-config", &config)
+            .path("-dest-dir", &site.path(&format!("binlog-{number}")))
+            .flags(&[&format!("-node-id=drainer-{number}"), "-dest-db-type=mysql-binlog"])
+            .flags(&[&format!("-mysql-addr=127.0.0.1:{}", free_port())])
+            .flags(&[&format!("-metrics-addr=127.0.0.1:{}", free_port())]);
+        let mut drainer = drainer.start(&[("BINLOG_TEST_PANIC_IN_TASK", task)]).unwrap();
         let status = drainer.wait(PATIENCE).unwrap();
         let log = drainer.output();
         assert_eq!(status.code(), Some(2), "{task}: {log}");

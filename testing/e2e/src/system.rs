@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use binlog_testkit::{FakeCluster, Process, SqlClient, SqlServer, free_port, wait_until};
+use binlog_testkit::{FakeCluster, Launch, Process, SqlClient, SqlServer, free_port, wait_until};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -277,16 +277,13 @@ impl System {
         let text = format!("[syncer]\ndb-type = \"{kind}\"\n{}\n[syncer.to]\n{to}\n", self.syncer);
         fs::write(&config, text)?;
         let port = free_port();
-        let args = [
-            format!("-addr=127.0.0.1:{port}"),
-            format!("-pd-urls={}", self.cluster.url()),
-            format!("-data-dir={}", self.folder.path().join(format!("drainer-{kind}")).display()),
-            format!("-node-id=drainer-{kind}"),
-            "-initial-commit-ts=0".to_owned(),
-            "-detect-interval=1".to_owned(),
-            format!("-config={}", config.display()),
-        ];
-        let mut process = Process::start_with_env(self.program("drainer"), args, &[("TZ", "UTC")])?;
+        let node = format!("drainer-{kind}");
+        let data_dir = self.folder.path().join(&node);
+        let mut process = Launch::with_pd(self.program("drainer"), &self.cluster.url(), data_dir)
+            .port(port)
+            .flags(&[&format!("-node-id={node}"), "-initial-commit-ts=0", "-detect-interval=1"])
+            .path("-config", &config)
+            .start(&[("TZ", "UTC")])?;
         process.wait_for_port(port, START_TIMEOUT)?;
         self.drainer = Some(process);
         self.drainer_port = port;
@@ -416,13 +413,9 @@ pub(crate) fn start_pump(
     data_dir: &Path,
     flags: &[String],
 ) -> anyhow::Result<Process> {
-    let args = [
-        format!("-addr=127.0.0.1:{port}"),
-        format!("-pd-urls={pd_url}"),
-        format!("-data-dir={}", data_dir.display()),
-        "-fake-binlog-interval=1".to_owned(),
-    ];
-    let mut process = Process::start(program, args.iter().chain(flags))?;
+    let flags = Vec::from_iter(flags.iter().map(String::as_str));
+    let pump = Launch::with_pd(program, pd_url, data_dir).port(port);
+    let mut process = pump.flags(&["-fake-binlog-interval=1"]).flags(&flags).start(&[])?;
     process.wait_for_port(port, START_TIMEOUT)?;
     Ok(process)
 }

@@ -25,7 +25,7 @@
 //! Real servers and clients:
 //!
 //! - [`SqlServer`], [`Etcd`], [`KafkaBroker`], [`S3Server`] and [`Process`] run real servers and
-//!   our own programs.
+//!   our own programs. [`Launch`] starts a pump or a drainer.
 //! - [`Client`] writes to a pump, as TiDB does.
 //! - [`console`] runs `binlogctl console`, and a browser for it.
 //! - [`TidbCluster`] runs a real PD, TiKV and TiDB, for the live tests.
@@ -54,6 +54,7 @@ pub mod fixtures;
 mod follower;
 pub mod http;
 mod kafka_broker;
+mod launch;
 mod metrics;
 mod original_pump;
 mod panic_text;
@@ -85,6 +86,7 @@ pub use fake_pump::{CLUSTER, FakeIndex, FakePump, PumpState};
 pub use far_server::FarServer;
 pub use follower::Follower;
 pub use kafka_broker::KafkaBroker;
+pub use launch::Launch;
 pub use metrics::missing_metrics;
 pub use original_pump::{OriginalPump, leave_value_log};
 pub use process::{Process, eventually, free_port, wait_for_port, wait_until};

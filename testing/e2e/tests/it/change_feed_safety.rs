@@ -8,7 +8,7 @@ use std::time::Duration;
 use binlog_e2e::{System, program};
 use binlog_proto::binlog::pump_client::PumpClient;
 use binlog_proto::binlog::{Binlog, Pos, PullBinlogReq, WriteBinlogReq};
-use binlog_testkit::{FakeCluster, Mariadb, Process, assert_same, wait_until};
+use binlog_testkit::{FakeCluster, Launch, Mariadb, assert_same, wait_until};
 use binlog_types::Ts;
 use prost::Message as _;
 
@@ -117,10 +117,8 @@ async fn a_pump_refuses_to_capture_beside_binlogs() {
 
 /// Starts a pump that must fail. Returns its output.
 fn refusal(cluster: &FakeCluster, data_dir: &Path, flag: &str) -> String {
-    let pd = format!("-pd-urls={}", cluster.url());
-    let data_dir = format!("-data-dir={}", data_dir.display());
-    let mut pump =
-        Process::start(program("pump"), ["-addr=127.0.0.1:0", &pd, &data_dir, flag]).unwrap();
+    let pump = Launch::with_pd(program("pump"), &cluster.url(), data_dir);
+    let mut pump = pump.flags(&[flag]).start(&[]).unwrap();
     assert!(!pump.wait(Duration::from_secs(30)).unwrap().success());
     pump.output()
 }

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use binlog_cluster::EmbeddedCluster;
 use binlog_e2e::{Source, checkpoint, program};
 use binlog_testkit::{
-    Comparison, DatabaseContents, Process, ServerKind, SqlServer, assert_same, wait_until,
+    Comparison, DatabaseContents, Launch, Process, ServerKind, SqlServer, assert_same, wait_until,
 };
 use binlog_workload::{Limit, Options, RowHasher, TableDigest, Workload};
 use rand::rngs::SmallRng;
@@ -169,16 +169,13 @@ impl Replication {
 }
 
 fn start_drainer(folder: &TempDir) -> Process {
-    let args = [
-        "-addr=127.0.0.1:0".to_owned(),
-        format!("-cluster-dir={}", folder.path().join("cluster").display()),
-        format!("-data-dir={}", folder.path().join("drainer").display()),
-        "-node-id=drainer".to_owned(),
-        "-initial-commit-ts=0".to_owned(),
-        "-detect-interval=1".to_owned(),
-        format!("-config={}", folder.path().join("drainer.toml").display()),
-    ];
-    let mut process = Process::start(program("drainer"), args).unwrap();
+    let path = |name: &str| folder.path().join(name);
+    let drainer = Launch::embedded(program("drainer"), &path("cluster"), path("drainer")).flags(&[
+        "-node-id=drainer",
+        "-initial-commit-ts=0",
+        "-detect-interval=1",
+    ]);
+    let mut process = drainer.path("-config", &path("drainer.toml")).start(&[]).unwrap();
     process.wait_for_output("drainer starts", START_TIMEOUT).unwrap();
     process
 }

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use binlog_e2e::{System, program};
-use binlog_testkit::{Mariadb, Process, Replayer, fixtures, free_port, wait_until};
+use binlog_testkit::{Launch, Mariadb, Replayer, fixtures, free_port, wait_until};
 use binlog_types::Ts;
 
 use crate::support::{Reparo, output_of, schemas};
@@ -69,14 +69,9 @@ fn a_range_from_before_the_pumps_is_refused() {
     let path = |name: &str| folder.path().join(name).display().to_string();
     let start = |name: &str| {
         let port = free_port();
-        let args = [
-            format!("-addr=127.0.0.1:{port}"),
-            format!("-cluster-dir={}", path("cluster")),
-            format!("-data-dir={}", path(name)),
-            format!("-node-id={name}"),
-            "-fake-binlog-interval=1".to_owned(),
-        ];
-        let mut pump = Process::start(program("pump"), args).unwrap();
+        let pump = Launch::embedded(program("pump"), &folder.path().join("cluster"), path(name));
+        let pump = pump.flags(&[&format!("-node-id={name}"), "-fake-binlog-interval=1"]);
+        let mut pump = pump.port(port).start(&[]).unwrap();
         pump.wait_for_port(port, Duration::from_secs(30)).unwrap();
         pump
     };

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use binlog_e2e::{System, checkpoint, program};
 use binlog_testkit::{
-    Comparison, FakeCluster, Mariadb, Process, Replayer, SqlServer, assert_same, fixtures,
+    Comparison, FakeCluster, Launch, Mariadb, Process, Replayer, SqlServer, assert_same, fixtures,
     free_port, wait_until,
 };
 use binlog_types::Ts;
@@ -364,13 +364,9 @@ async fn a_new_drainer_continues_where_the_restore_has_ended() {
     let config = folder.path().join("drainer.toml");
     let to = format!("host = '127.0.0.1'\nport = {}\nuser = 'root'", server.port());
     fs::write(&config, format!("[syncer]\ndb-type = 'mysql'\n[syncer.to]\n{to}")).unwrap();
-    let flags = [
-        format!("-addr=127.0.0.1:{}", free_port()),
-        format!("-pd-urls={}", system.cluster.url()),
-        format!("-data-dir={}", folder.path().join("data").display()),
-        format!("-config={}", config.display()),
-    ];
-    let drainer = Process::start(program("drainer"), flags).unwrap();
+    let data_dir = folder.path().join("data");
+    let drainer = Launch::with_pd(program("drainer"), &system.cluster.url(), data_dir);
+    let drainer = drainer.port(free_port()).path("-config", &config).start(&[]).unwrap();
     let has_arrived = || checkpoint(&server).is_some_and(|reached| reached >= tso("end"));
     assert!(wait_until(Duration::from_secs(60), has_arrived), "{}", drainer.output());
     let expected = fixtures::contents("seed", "end").unwrap();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_e2e::{System, program};
-use binlog_testkit::{Mariadb, Process, Replayer, S3Fault, S3Server, assert_same};
+use binlog_testkit::{Launch, Mariadb, Replayer, S3Fault, S3Server, assert_same};
 use binlog_types::Ts;
 
 use crate::captures::shown_by_mariadb;
@@ -16,14 +16,9 @@ const SMALL_OBJECTS: &str = "object-size = \"256KiB\"\nobject-age = \"300ms\"";
 /// Starts a drainer with a new data directory, and returns why it does not start.
 fn refusal(system: &System, url: &str) -> String {
     let data_dir = tempfile::tempdir().unwrap();
-    let args = [
-        "-addr=127.0.0.1:0".to_owned(),
-        "-dest-db-type=file".to_owned(),
-        format!("-dest-dir={url}"),
-        format!("-data-dir={}", data_dir.path().display()),
-        format!("-pd-urls={}", system.cluster.url()),
-    ];
-    let mut drainer = Process::start(program("drainer"), args).unwrap();
+    let drainer = Launch::with_pd(program("drainer"), &system.cluster.url(), data_dir.path())
+        .flags(&["-dest-db-type=file", &format!("-dest-dir={url}")]);
+    let mut drainer = drainer.start(&[]).unwrap();
     assert_eq!(drainer.wait(LIMIT).unwrap().code(), Some(1), "{}", drainer.output());
     drainer.output()
 }

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use binlog_catalog::{ColumnType, Row, TableBuilder, Value};
 use binlog_e2e::{Source, System, checkpoint, program};
 use binlog_testkit::{
-    Comparison, DatabaseContents, Mariadb, Process, Replayer, SqlServer, assert_same, fixtures,
-    free_port, wait_until,
+    Comparison, DatabaseContents, Launch, Mariadb, Process, Replayer, SqlServer, assert_same,
+    fixtures, free_port, wait_until,
 };
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -48,13 +48,8 @@ fn recover(server: &SqlServer, relay_dir: &Path, pd_url: &str) -> u64 {
         to(server)
     );
     fs::write(&config, text).unwrap();
-    let args = [
-        "-addr=127.0.0.1:0".to_owned(),
-        format!("-pd-urls={pd_url}"),
-        format!("-data-dir={}", folder.path().display()),
-        format!("-config={}", config.display()),
-    ];
-    let mut drainer = Process::start_with_env(program("drainer"), args, &[("TZ", "UTC")]).unwrap();
+    let drainer = Launch::with_pd(program("drainer"), pd_url, folder.path());
+    let mut drainer = drainer.path("-config", &config).start(&[("TZ", "UTC")]).unwrap();
     drainer.wait_for_output("start drainer...", LIMIT).unwrap();
     let started = Instant::now();
     drainer.wait_for_output("the source cluster is gone", LIMIT).unwrap();

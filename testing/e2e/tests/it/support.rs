@@ -8,7 +8,7 @@ use std::time::Duration;
 use binlog_cluster::EmbeddedCluster;
 use binlog_e2e::{commit_ts_of, program};
 use binlog_proto::binlog::Binlog;
-use binlog_testkit::{DatabaseContents, Process, SqlServer, fixtures, wait_until};
+use binlog_testkit::{DatabaseContents, Launch, Process, SqlServer, fixtures, wait_until};
 use prost::Message as _;
 use sqlx::{Connection as _, Row as _, SqliteConnection};
 use tempfile::TempDir;
@@ -55,15 +55,10 @@ pub(crate) fn start_pumps_with(folder: &Path, count: usize, flags: &[&str]) -> V
     let cluster = folder.join("cluster");
     EmbeddedCluster::open_or_create(&cluster).unwrap();
     let start = |number| {
-        let args = [
-            "-addr=127.0.0.1:0".to_owned(),
-            format!("-cluster-dir={}", cluster.display()),
-            format!("-data-dir={}", folder.join(format!("pump{number}")).display()),
-            format!("-node-id=pump{number}"),
-            "-fake-binlog-interval=1".to_owned(),
-        ];
-        let args = args.iter().map(String::as_str).chain(flags.iter().copied());
-        let mut pump = Process::start(program("pump"), args).unwrap();
+        let pump =
+            Launch::embedded(program("pump"), &cluster, folder.join(format!("pump{number}")));
+        let pump = pump.flags(&[&format!("-node-id=pump{number}"), "-fake-binlog-interval=1"]);
+        let mut pump = pump.flags(flags).start(&[]).unwrap();
         pump.wait_for_output("pump is online", Duration::from_secs(60)).unwrap();
         pump
     };
@@ -75,17 +70,11 @@ pub(crate) fn start_pumps_with(folder: &Path, count: usize, flags: &[&str]) -> V
 pub(crate) fn start_drainer(folder: &Path, kind: &str, to: &str, flags: &[&str]) -> Process {
     let config = folder.join(format!("{kind}.toml"));
     fs::write(&config, format!("[syncer]\ndb-type = \"{kind}\"\n[syncer.to]\n{to}\n")).unwrap();
-    let args = [
-        "-addr=127.0.0.1:0".to_owned(),
-        format!("-cluster-dir={}", folder.join("cluster").display()),
-        format!("-data-dir={}", folder.join(format!("drainer-{kind}")).display()),
-        format!("-node-id=drainer-{kind}"),
-        "-initial-commit-ts=0".to_owned(),
-        format!("-config={}", config.display()),
-    ];
-    let args = args.iter().map(String::as_str).chain(flags.iter().copied());
+    let node = format!("drainer-{kind}");
+    let drainer = Launch::embedded(program("drainer"), &folder.join("cluster"), folder.join(&node))
+        .flags(&[&format!("-node-id={node}"), "-initial-commit-ts=0"]);
     // Kafka and binlog files have local times, which are ambiguous when the clocks change.
-    Process::start_with_env(program("drainer"), args, &[("TZ", "UTC")]).unwrap()
+    drainer.path("-config", &config).flags(flags).start(&[("TZ", "UTC")]).unwrap()
 }
 
 /// Waits until the checkpoint of a running drainer is at or above `commit_ts`.

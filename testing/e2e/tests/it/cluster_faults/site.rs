@@ -12,7 +12,7 @@ use binlog_cluster::{NodeKind, Registry};
 use binlog_e2e::program;
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_testkit::{
-    Client, FakeCluster, Process, Replayer, assert_same, fixtures, free_port, wait_until,
+    Client, FakeCluster, Launch, Process, Replayer, assert_same, fixtures, free_port, wait_until,
 };
 use binlog_types::TlsConfig;
 use prost::Message as _;
@@ -57,27 +57,23 @@ impl Site {
         format!("127.0.0.1:{}", self.pump_ports[pump])
     }
 
-    fn start(&self, name: &str, node: &str, flags: &[&str], ready: &str) -> Process {
-        let own = [
-            format!("-pd-urls={}", self.cluster.url()),
-            format!("-data-dir={}", self.path(node).display()),
-            format!("-node-id={node}"),
-        ];
-        let args = own.iter().map(String::as_str).chain(flags.iter().copied());
+    fn start(&self, name: &str, node: &str, port: u16, flags: &[&str], ready: &str) -> Process {
+        let launch = Launch::with_pd(program(name), &self.cluster.url(), self.path(node))
+            .port(port)
+            .flags(&[&format!("-node-id={node}")]);
         let env: Vec<_> = self.env.iter().map(|(name, value)| (*name, value.as_str())).collect();
-        let mut process = Process::start_with_env(program(name), args, &env).unwrap();
+        let mut process = launch.flags(flags).start(&env).unwrap();
         process.wait_for_output(ready, LIMIT).unwrap();
         process
     }
 
     /// Starts `pump0` or `pump1`, and waits until it is online.
     pub(super) fn start_pump(&self, pump: usize, flags: &[&str]) -> Process {
-        let addr = format!("-addr={}", self.host(pump));
         fs::write(self.path("pump.toml"), "[storage]\nstop-write-at-available-space = 0\n")
             .unwrap();
         let config = format!("-config={}", self.path("pump.toml").display());
-        let flags = [&[addr.as_str(), &config, "-fake-binlog-interval=1"], flags].concat();
-        self.start("pump", &format!("pump{pump}"), &flags, "pump is online")
+        let flags = [&[config.as_str(), "-fake-binlog-interval=1"], flags].concat();
+        self.start("pump", &format!("pump{pump}"), self.pump_ports[pump], &flags, "pump is online")
     }
 
     /// Starts the drainer, with a SQLite file as its destination.
@@ -92,8 +88,8 @@ impl Site {
     pub(super) fn start_drainer_with(&self, syncer: &str) -> Process {
         fs::write(self.path("drainer.toml"), format!("[syncer]\n{syncer}\n")).unwrap();
         let config = format!("-config={}", self.path("drainer.toml").display());
-        let flags = ["-addr=127.0.0.1:0", "-initial-commit-ts=0", "-detect-interval=1", &config];
-        self.start("drainer", "drainer", &flags, "drainer starts")
+        let flags = ["-initial-commit-ts=0", "-detect-interval=1", &config];
+        self.start("drainer", "drainer", 0, &flags, "drainer starts")
     }
 
     /// Runs `binlogctl` or `reparo` for this cluster. Returns its standard output and standard

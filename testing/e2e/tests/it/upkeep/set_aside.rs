@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use binlog_e2e::{StandIn, program};
-use binlog_testkit::{Mariadb, Process, Replica, SqlClient, free_port, wait_until};
+use binlog_testkit::{Launch, Mariadb, Replica, SqlClient, free_port, wait_until};
 
 use super::{PATIENCE, expect_all, has_exception};
 
@@ -16,14 +16,10 @@ fn wait_for_answer(server: &SqlClient, sql: &str, answer: &str) -> Result<()> {
 
 /// Starts the replica's drainer without a source, and expects exit code 1. Returns its log.
 fn fail_to_recover(replica: &Replica) -> Result<String> {
-    let path = |name| replica.file().with_file_name(name).display().to_string();
-    let flags = [
-        "-addr=127.0.0.1:0".to_owned(),
-        format!("-pd-urls=http://127.0.0.1:{}", free_port()),
-        format!("-config={}", path("drainer.toml")),
-        format!("-data-dir={}", path("data")),
-    ];
-    let mut drainer = Process::start(program("drainer"), flags)?;
+    let path = |name: &str| replica.file().with_file_name(name);
+    let pd_url = format!("http://127.0.0.1:{}", free_port());
+    let drainer = Launch::with_pd(program("drainer"), &pd_url, path("data"));
+    let mut drainer = drainer.path("-config", &path("drainer.toml")).start(&[])?;
     drainer.wait_for_output("the destination may be inconsistent", PATIENCE)?;
     ensure!(drainer.wait(PATIENCE)?.code() == Some(1));
     Ok(drainer.output())
