@@ -1,18 +1,12 @@
 //! The action log of a database, masked columns, and reports as JSON.
 
-use std::process::Command;
-
-use binlog_e2e::{System, program};
+use binlog_e2e::System;
 use binlog_testkit::{Mariadb, Replayer, fixtures};
 use serde_json::Value;
 
-use crate::support::output_of;
+use crate::support::run_reparo;
 
 const TABLE: &str = "full_backup_point_recover_1.jan_test_1";
-
-fn reparo(args: &[&str]) -> Result<(String, String), String> {
-    output_of(Command::new(program("reparo")).args(args).output().unwrap())
-}
 
 fn json_lines(text: &str) -> Vec<Value> {
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
@@ -41,13 +35,13 @@ async fn a_database_knows_who_changed_it() {
     let server_url = server.url();
     for into in [&server_url, &file] {
         let restore = ["restore", "-from", &from, "-stop", &stop, "-into", into];
-        reparo(&restore).unwrap();
+        run_reparo(&restore).unwrap();
         // Neither a dry run nor a refused command changes anything. Whether the dry run finds an
         // obstacle does not matter.
-        let _ = reparo(&[&restore[..], &["-overwrite-live", "-dry-run"]].concat());
-        let endless = reparo(&["restore", "-from", &from, "-into", into]).unwrap_err();
+        let _ = run_reparo(&[&restore[..], &["-overwrite-live", "-dry-run"]].concat());
+        let endless = run_reparo(&["restore", "-from", &from, "-into", into]).unwrap_err();
         assert!(endless.contains("needs a stop"), "{endless}");
-        let (shown, _) = reparo(&["actions", "-into", into, "-format=json"]).unwrap();
+        let (shown, _) = run_reparo(&["actions", "-into", into, "-format=json"]).unwrap();
         let actions = json_lines(&shown);
         assert_eq!(actions.len(), 1, "{shown}");
         let action = &actions[0];
@@ -72,15 +66,15 @@ async fn a_database_knows_who_changed_it() {
         "-into",
         &server_url,
     ];
-    reparo(&undo).unwrap();
+    run_reparo(&undo).unwrap();
     // The same undo is refused at once. With -restart, it begins, but all rows are back, so it
     // cannot insert them again.
-    let repeated = reparo(&undo).unwrap_err();
+    let repeated = run_reparo(&undo).unwrap_err();
     assert!(repeated.contains("this undo has already run"), "{repeated}");
-    let restarted = reparo(&[&undo[..], &["-restart"]].concat()).unwrap_err();
+    let restarted = run_reparo(&[&undo[..], &["-restart"]].concat()).unwrap_err();
     assert!(restarted.contains("nothing was changed"), "{restarted}");
     assert!(!restarted.contains("this undo has already run"), "{restarted}");
-    let (shown, _) = reparo(&["actions", "-into", &server_url, "-time-zone=+08:00"]).unwrap();
+    let (shown, _) = run_reparo(&["actions", "-into", &server_url, "-time-zone=+08:00"]).unwrap();
     let results: Vec<&str> = shown.lines().filter(|line| !line.starts_with(' ')).collect();
     assert_eq!(results.len(), 3, "{shown}");
     for (line, result) in results.iter().zip([": done", ": done", ": FAILED"]) {
@@ -88,7 +82,7 @@ async fn a_database_knows_who_changed_it() {
     }
     assert!(shown.contains("nothing was changed"), "{shown}");
     // A new restore deletes the state of the earlier ones, but not the log.
-    reparo(&[
+    run_reparo(&[
         "restore",
         "-from",
         &from,
@@ -100,21 +94,21 @@ async fn a_database_knows_who_changed_it() {
         "-restart",
     ])
     .unwrap();
-    let (shown, _) = reparo(&["actions", "-into", &server_url, "-format=json"]).unwrap();
+    let (shown, _) = run_reparo(&["actions", "-into", &server_url, "-format=json"]).unwrap();
     assert_eq!(shown.lines().count(), 4, "{shown}");
 
     // A copy of a table and a drill change a database, too.
     let scratch = Mariadb::start().unwrap();
     let scratch_url = scratch.url();
-    reparo(&["drill", "-from", &from, "-start", &start, "-stop", &stop, "-into", &scratch_url])
+    run_reparo(&["drill", "-from", &from, "-start", &start, "-stop", &stop, "-into", &scratch_url])
         .unwrap();
     let copy =
         ["restore", "-live", &server_url, "-before=latest", "-table", TABLE, "-into", &scratch_url];
-    reparo(&[&copy[..], &["-dry-run"]].concat()).unwrap();
-    reparo(&copy).unwrap();
-    let repeated = reparo(&copy).unwrap_err();
+    run_reparo(&[&copy[..], &["-dry-run"]].concat()).unwrap();
+    run_reparo(&copy).unwrap();
+    let repeated = run_reparo(&copy).unwrap_err();
     assert!(repeated.contains("already has the table"), "{repeated}");
-    let (shown, _) = reparo(&["actions", "-into", &scratch_url, "-format=json"]).unwrap();
+    let (shown, _) = run_reparo(&["actions", "-into", &scratch_url, "-format=json"]).unwrap();
     let actions = json_lines(&shown);
     assert_eq!(actions.len(), 2, "{shown}");
     for (action, command) in actions.iter().zip(["reparo drill", "reparo restore -live"]) {
@@ -130,12 +124,12 @@ async fn masked_columns_are_shown_nowhere() {
     let table = ["-from", &from, "-table", TABLE];
     let mask = ["-mask", "*.jan_test_?.name"];
     let name = "after_backup_1";
-    let (all, _) = reparo(&[&["look"][..], &table, &["-format=json"]].concat()).unwrap();
+    let (all, _) = run_reparo(&[&["look"][..], &table, &["-format=json"]].concat()).unwrap();
     assert!(all.contains(name), "{all}");
     for command in ["look", "diff", "restore"] {
         for format in ["text", "json", "csv"] {
             let args = [&[command][..], &table, &mask, &["-format", format]].concat();
-            let (shown, messages) = reparo(&args).unwrap();
+            let (shown, messages) = run_reparo(&args).unwrap();
             assert!(shown.contains("******") || command == "diff", "{command} {format}: {shown}");
             assert!(
                 !shown.contains(name) && !messages.contains(name),
@@ -144,11 +138,11 @@ async fn masked_columns_are_shown_nowhere() {
         }
         // Such SQL would write asterisks into a database.
         let refused =
-            reparo(&[&[command][..], &table, &mask, &["-format=sql"]].concat()).unwrap_err();
+            run_reparo(&[&[command][..], &table, &mask, &["-format=sql"]].concat()).unwrap_err();
         assert!(refused.contains("-mask cannot hide columns in SQL"), "{refused}");
     }
-    let refused =
-        reparo(&[&["undo", "-txn=405367742791680000"][..], &table, &mask].concat()).unwrap_err();
+    let refused = run_reparo(&[&["undo", "-txn=405367742791680000"][..], &table, &mask].concat())
+        .unwrap_err();
     assert!(refused.contains("-mask cannot hide columns in SQL"), "{refused}");
 
     let server = Mariadb::start().unwrap();
@@ -156,11 +150,20 @@ async fn masked_columns_are_shown_nowhere() {
     let points = fixtures::points("seed").unwrap();
     let start = points["before_delete"].tso.to_string();
     let stop = points["before_drop"].tso.to_string();
-    reparo(&["restore", "-from", &from, "-stop", &stop, "-into", &server_url, "-mask=*.*.name"])
-        .unwrap();
+    run_reparo(&[
+        "restore",
+        "-from",
+        &from,
+        "-stop",
+        &stop,
+        "-into",
+        &server_url,
+        "-mask=*.*.name",
+    ])
+    .unwrap();
     let range = ["-start", &start, "-stop", &stop, "-seen-tso", &stop, "-into", &server_url];
     let undo = [&["undo"][..], &range, &table].concat();
-    reparo(&[&undo[..], &mask].concat()).unwrap();
+    run_reparo(&[&undo[..], &mask].concat()).unwrap();
     let names = server.sql(&format!("SELECT name FROM {TABLE}")).unwrap();
     assert!(names.contains(name), "a database gets all values: {names}");
 
@@ -169,11 +172,11 @@ async fn masked_columns_are_shown_nowhere() {
     let backup = points["full_backup"].tso.to_string();
     let range = ["-start", &backup, "-stop", &start, "-seen-tso", &start, "-into", &server_url];
     let undo = [&["undo"][..], &range, &table].concat();
-    reparo(&undo).unwrap();
+    run_reparo(&undo).unwrap();
     let undo = [&undo[..], &["-restart"]].concat();
-    let shown = reparo(&undo).unwrap_err();
+    let shown = run_reparo(&undo).unwrap_err();
     assert!(shown.contains("statement: DELETE ") && shown.contains(name), "{shown}");
-    let hidden = reparo(&[&undo[..], &mask].concat()).unwrap_err();
+    let hidden = run_reparo(&[&undo[..], &mask].concat()).unwrap_err();
     assert!(hidden.contains("statement: DELETE ") && !hidden.contains(name), "{hidden}");
 }
 
@@ -183,7 +186,7 @@ async fn reports_are_also_json() {
     let (_system, from) = replayed().await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("report.json").display().to_string();
-    reparo(&[
+    run_reparo(&[
         "activity",
         "-from",
         &from,
@@ -205,13 +208,13 @@ async fn reports_are_also_json() {
     let server = Mariadb::start().unwrap();
     let server_url = server.url();
     let stop = fixtures::points("seed").unwrap()["before_delete"].tso.to_string();
-    reparo(&["restore", "-from", &from, "-stop", &stop, "-into", &server_url]).unwrap();
+    run_reparo(&["restore", "-from", &from, "-stop", &stop, "-into", &server_url]).unwrap();
     let check = ["check", "-from", &from, "-stop", &stop, "-into", &server_url, "-format=json"];
-    let (report, _) = reparo(&check).unwrap();
+    let (report, _) = run_reparo(&check).unwrap();
     assert_eq!(json_lines(&report)[0]["matches"], true, "{report}");
     server.sql(&format!("DELETE FROM {TABLE}")).unwrap();
-    let differs = reparo(&check).unwrap_err();
+    let differs = run_reparo(&check).unwrap_err();
     assert!(differs.contains(r#""matches":false"#), "{differs}");
-    let taken = reparo(&["check", "-from", &from, "-out", &file]).unwrap_err();
+    let taken = run_reparo(&["check", "-from", &from, "-out", &file]).unwrap_err();
     assert!(taken.contains("cannot write to"), "{taken}");
 }

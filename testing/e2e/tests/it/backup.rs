@@ -11,7 +11,7 @@ use binlog_testkit::{
 };
 use binlog_types::Ts;
 
-use crate::support::{clear, dump, output_of, schemas};
+use crate::support::{clear, dump, output_of, run_reparo, schemas};
 use crate::table_copy::{live_server, point, replayed, selected};
 
 /// Loads the files as a user would: definitions first, then rows.
@@ -84,18 +84,14 @@ async fn a_backup_and_the_binlogs_after_it_restore_any_moment() {
     let before = format!("-before={}", point("txn", "t012").next());
     let after = format!("-after-tso={taken_at}");
     let into = format!("-into=mysql://root@127.0.0.1:{}", server.port());
-    let mut restore = Command::new(program("reparo"));
-    restore.args(["restore", "-from", &source, &after, &before, &into, "-db=bank,churn"]);
-    output_of(restore.output().unwrap()).unwrap();
+    run_reparo(&["restore", "-from", &source, &after, &before, &into, "-db=bank,churn"]).unwrap();
     assert_same(&expected("t012"), &server.dump(&databases).unwrap(), &Comparison::exact());
 
     // The same through a bucket whose requests fail now and then.
     let store = S3Server::start();
     let selection = "-db=bank,churn";
     store.set_fault(S3Fault::FailEvery(7));
-    let reparo = |args: &[&str]| {
-        output_of(Command::new(program("reparo")).args(args).output().unwrap()).unwrap()
-    };
+    let reparo = |args: &[&str]| run_reparo(args).unwrap();
     let url = store.url("backups/monday");
     reparo(&[
         "backup",
@@ -155,27 +151,16 @@ async fn a_backup_has_everything_and_damage_is_noticed_before_it_is_loaded() {
             .unwrap();
     let folder = tempfile::tempdir().unwrap();
     let directory = folder.path().join("monday");
-    let mut backup = Command::new(program("reparo"));
-    backup
-        .args(["backup", "-live", &format!("mysql://root@127.0.0.1:{port}"), "-out"])
-        .arg(&directory);
-    output_of(backup.output().unwrap()).unwrap();
+    let backup = directory.to_str().unwrap();
+    run_reparo(&["backup", "-live", &format!("mysql://root@127.0.0.1:{port}"), "-out", backup])
+        .unwrap();
 
     let server = Mariadb::start().unwrap();
     let source = system.cluster.url().replace("http://", "pd://");
     let before = format!("-before={}", point("seed", "before_delete").next());
+    let into = server.url();
     let restore = || {
-        let mut command = Command::new(program("reparo"));
-        command.args([
-            "restore",
-            "-from",
-            &source,
-            &before,
-            "-into",
-            &server.url(),
-            "-full-backup",
-        ]);
-        output_of(command.arg(&directory).output().unwrap())
+        run_reparo(&["restore", "-from", &source, &before, "-into", &into, "-full-backup", backup])
     };
     let files = fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().path());
     let files: Vec<_> = files.filter(|path| path.to_string_lossy().contains(".keyless")).collect();

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use binlog_catalog::meta;
-use binlog_e2e::{System, program, pull_all};
+use binlog_e2e::{System, pull_all};
 use binlog_proto::store::CapturedRequest;
 use binlog_proto::store::tables_client::TablesClient;
 use binlog_pump_client::PumpClient;
@@ -12,7 +12,7 @@ use binlog_types::Ts;
 
 use crate::change_feed::{LIMIT, point};
 use crate::change_feed_tables::{FIRST, SECOND, look, print_restore, pumps, sharing};
-use crate::support::{file_checkpoint, output_of};
+use crate::support::{file_checkpoint, output_of, run_program};
 
 /// The id of the table in [`SECOND`].
 const SECOND_TABLE_ID: i64 = 94;
@@ -135,9 +135,8 @@ async fn a_pump_goes_offline_only_when_another_has_its_tables() {
     system.cluster.play_until(Ts::MAX);
     system.wait_until(point("seed", "end").raw(), LIMIT, || file_checkpoint(&file)).unwrap();
 
-    let mut offline = Command::new(program("binlogctl"));
-    offline.args(["offline-pump", "-node-id=pump0", "-pd-urls", &system.cluster.url()]);
-    output_of(offline.output().unwrap()).unwrap();
+    let offline = ["offline-pump", "-node-id=pump0", "-pd-urls", &system.cluster.url()];
+    run_program("binlogctl", &offline).unwrap();
     let waits = format!("another pump that captures all tables of {FIRST}");
     system.wait_for_pump_output(0, &waits).unwrap();
     system.pause_pump(1).unwrap();

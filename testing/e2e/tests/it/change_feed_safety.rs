@@ -14,7 +14,7 @@ use prost::Message as _;
 
 use crate::captures::shown_by_mariadb;
 use crate::change_feed::{LIMIT, assert_restored, capturing, contents, point};
-use crate::support::{dump, output_of, schemas};
+use crate::support::{dump, output_of, run_program, schemas};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a server: ./dev test --all"]
@@ -48,15 +48,9 @@ async fn a_pump_that_goes_offline_lets_gc_continue() {
     assert!(wait_until(LIMIT, || system.cluster.service_safe_points().len() == 1));
 
     system.kill_pump(1);
-    let mut binlogctl = Command::new(program("binlogctl"));
-    binlogctl.args([
-        "update-pump",
-        "-node-id=pump1",
-        "-state=offline",
-        "-pd-urls",
-        &system.cluster.url(),
-    ]);
-    output_of(binlogctl.output().unwrap()).unwrap();
+    let pd_url = system.cluster.url();
+    let update = ["update-pump", "-node-id=pump1", "-state=offline", "-pd-urls", &pd_url];
+    run_program("binlogctl", &update).unwrap();
     assert!(system.cluster.service_safe_points().is_empty());
 }
 

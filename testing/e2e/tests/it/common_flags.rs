@@ -1,16 +1,10 @@
 //! The common flags of reparo, and `reparo diff`: applied to the database at the start of a range,
 //! its SQL leads to the state at the end.
 
-use std::process::Command;
-
-use binlog_e2e::{System, program};
+use binlog_e2e::System;
 use binlog_testkit::{Comparison, Mariadb, Replayer, assert_same, fixtures};
 
-use crate::support::{dump, output_of, schemas};
-
-fn reparo(args: &[&str]) -> Result<(String, String), String> {
-    output_of(Command::new(program("reparo")).args(args).output().unwrap())
-}
+use crate::support::{dump, run_reparo, schemas};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a server: ./dev test --all"]
@@ -21,7 +15,7 @@ async fn a_diff_leads_from_the_first_state_to_the_last() {
     let from = system.cluster.url().replace("http://", "pd://");
 
     // A diff has no DDL, so start after the last one.
-    let (all, _) = reparo(&["restore", "-from", &from, "-format=json"]).unwrap();
+    let (all, _) = run_reparo(&["restore", "-from", &from, "-format=json"]).unwrap();
     let changes: Vec<serde_json::Value> =
         all.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let last_ddl = changes.iter().rposition(|change| change["type"] == "ddl").unwrap();
@@ -31,20 +25,20 @@ async fn a_diff_leads_from_the_first_state_to_the_last() {
 
     let server = Mariadb::start().unwrap();
     let into = server.url();
-    reparo(&["restore", "-from", &from, "-stop", &start.to_string(), "-into", &into]).unwrap();
+    run_reparo(&["restore", "-from", &from, "-stop", &start.to_string(), "-into", &into]).unwrap();
     let start = (start + 1).to_string();
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("diff.sql").display().to_string();
     let range = ["diff", "-from", &from, "-start", &start];
-    let (_, report) = reparo(&[&range[..], &["-format=sql", "-out", &file]].concat()).unwrap();
+    let (_, report) = run_reparo(&[&range[..], &["-format=sql", "-out", &file]].concat()).unwrap();
     assert!(report.contains("row(s) differ, after"), "{report}");
     server.sql(&std::fs::read_to_string(&file).unwrap()).unwrap();
     let expected = fixtures::contents("txn", "end").unwrap();
     assert_same(&expected, &dump(&server, &schemas("txn")), &Comparison::with_mariadb());
 
     // Text and JSON show the same rows, and fewer of them than there were changes.
-    let (json, json_report) = reparo(&[&range[..], &["-format=json"]].concat()).unwrap();
-    let (text, _) = reparo(&[&range[..], &["-time-zone=+08:00"]].concat()).unwrap();
+    let (json, json_report) = run_reparo(&[&range[..], &["-format=json"]].concat()).unwrap();
+    let (text, _) = run_reparo(&[&range[..], &["-time-zone=+08:00"]].concat()).unwrap();
     assert_eq!(text.lines().count(), json.lines().count() * 2, "{text}");
     assert!(json.lines().count() < later_changes, "{json_report}");
     assert!(text.contains("+08:00, commit_ts") && json.contains("Z\",\"start_ts\""), "{text}");
@@ -57,7 +51,7 @@ fn a_directory_is_found_out_by_its_content() {
     std::fs::create_dir(&files).unwrap();
     fixtures::unpack_drainer_files("seed", &files).unwrap();
     let (shown, _) =
-        reparo(&["activity", "-from", files.to_str().unwrap(), "-time-zone", "Europe/Berlin"])
+        run_reparo(&["activity", "-from", files.to_str().unwrap(), "-time-zone", "Europe/Berlin"])
             .unwrap();
     assert!(shown.contains("DROP and TRUNCATE statements:") && shown.contains("+01:00"), "{shown}");
     assert!(
@@ -67,10 +61,10 @@ fn a_directory_is_found_out_by_its_content() {
         )),
         "{shown}"
     );
-    let error = reparo(&["activity", "-from", folder.path().to_str().unwrap()]).unwrap_err();
+    let error = run_reparo(&["activity", "-from", folder.path().to_str().unwrap()]).unwrap_err();
     assert!(error.contains("has no binlogs") && error.contains(files.to_str().unwrap()), "{error}");
     let error =
-        reparo(&["activity", "-from", files.to_str().unwrap(), "-table", "*.no_such_table"])
+        run_reparo(&["activity", "-from", files.to_str().unwrap(), "-table", "*.no_such_table"])
             .unwrap_err();
     assert!(error.contains("-table=*.no_such_table"), "{error}");
 }

@@ -2,16 +2,15 @@
 //! their start_ts tells them apart.
 
 use std::collections::BTreeMap;
-use std::process::Command;
 use std::time::Duration;
 
 use binlog_catalog::{ColumnType, Row, TableBuilder, Value};
-use binlog_e2e::{Source, checkpoint, program};
+use binlog_e2e::{Source, checkpoint};
 use binlog_testkit::{Comparison, Mariadb, assert_same, wait_until};
 use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
 
 use crate::sqlite;
-use crate::support::{output_of, start_drainer, start_pumps, wait_for_checkpoint};
+use crate::support::{run_reparo, start_drainer, start_pumps, wait_for_checkpoint};
 
 // Together 13 MB. Pumps send at most 4 MiB at once, and reparo and the drainer merge at most 4 MiB
 // at once. So every reader gets the transactions in several parts.
@@ -86,12 +85,9 @@ async fn transactions_with_equal_commit_ts_are_applied_once() {
     assert_same(&source.contents(), &server.dump_all().unwrap(), &Comparison::exact());
 
     let restored = folder.path().join("restored.db");
-    let reparo = Command::new(program("reparo"))
-        .args(["-from-pump", "-dest-type=sqlite"])
-        .arg(format!("-cluster-dir={}", cluster.display()))
-        .arg(format!("-dest-path={}", restored.display()))
-        .arg(format!("-stop-tso={}", source.last_commit()))
-        .output();
-    output_of(reparo.unwrap()).unwrap();
+    let from = format!("-cluster-dir={}", cluster.display());
+    let into = format!("-dest-path={}", restored.display());
+    let stop = format!("-stop-tso={}", source.last_commit());
+    run_reparo(&["-from-pump", "-dest-type=sqlite", &from, &into, &stop]).unwrap();
     assert_same(&source.contents(), &sqlite::contents(&restored).await, &Comparison::exact());
 }

@@ -8,7 +8,7 @@ use binlog_e2e::{System, program};
 use binlog_testkit::{Launch, Mariadb, Replayer, fixtures, free_port, wait_until};
 use binlog_types::Ts;
 
-use crate::support::{Reparo, output_of, schemas};
+use crate::support::{Reparo, output_of, run_program, schemas};
 
 fn reparo(word: Option<&str>, args: &[&str]) -> Result<(String, String), String> {
     output_of(Command::new(program("reparo")).args(word).args(args).output().unwrap())
@@ -109,10 +109,7 @@ fn a_range_from_before_the_pumps_is_refused() {
         "{shown}{warned}"
     );
     assert!(!warned.contains("before your pumps did"), "{warned}");
-    let mut stat = Command::new(program("tools"));
-    let (shown, _) =
-        output_of(stat.args(["stat", "--cluster-dir", &path("cluster")]).output().unwrap())
-            .unwrap();
+    let (shown, _) = run_program("tools", &["stat", "--cluster-dir", &path("cluster")]).unwrap();
     assert!(shown.contains("pump pump1 at") && shown.contains("NO ANSWER"), "{shown}");
     let refused = plan(&[long_ago]).unwrap_err();
     assert!(refused.matches("A RESTORE WOULD BE REFUSED").count() >= 2, "{refused}");

@@ -1,13 +1,12 @@
 //! Finds wrong updates among good ones with `reparo activity`, and selects them with `-changed`.
 
 use std::collections::BTreeMap;
-use std::process::Command;
 
 use binlog_catalog::{ColumnType, TableBuilder, Value};
-use binlog_e2e::{Manual, Source, program};
+use binlog_e2e::{Manual, Source};
 use binlog_testkit::Mariadb;
 
-use crate::support::{output_of, start_pumps};
+use crate::support::{run_reparo, start_pumps};
 
 /// Gives 20 products these values, each in its own transaction.
 async fn set_all(source: &mut Source, price: i64, stock: i64) {
@@ -39,13 +38,10 @@ async fn the_last_line_undoes_the_new_group() {
     }
     let database = source.contents().tables.into_keys().next().unwrap().0;
     let reparo = |args: &[&str]| {
-        let output = Command::new(program("reparo"))
-            .args(args)
-            .arg(format!("-from={}", cluster.display()))
-            .arg(format!("-table={database}.products"))
-            .arg(format!("-stop={}", source.last_commit()))
-            .output();
-        output_of(output.unwrap()).map(|(out, _)| out)
+        let from = format!("-from={}", cluster.display());
+        let table = format!("-table={database}.products");
+        let stop = format!("-stop={}", source.last_commit());
+        run_reparo(&[args, &[&from, &table, &stop]].concat()).map(|(out, _)| out)
     };
 
     for command in ["look", "diff"] {

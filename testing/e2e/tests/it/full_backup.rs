@@ -17,7 +17,7 @@ use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::kills::interrupt;
-use crate::support::{clear, dump, output_of, schemas};
+use crate::support::{clear, dump, output_of, run_reparo, schemas};
 
 const DATABASES: [&str; 3] =
     ["full_backup_point_recover_1", "full_backup_point_recover_2", "test234"];
@@ -282,15 +282,7 @@ async fn a_window_names_the_backups_that_can_be_used() {
             .unwrap();
     }
     let from = system.cluster.url().replace("http://", "pd://");
-    let window = |more: &[&str]| {
-        output_of(
-            Command::new(program("reparo"))
-                .args(["window", "-from", &from])
-                .args(more)
-                .output()
-                .unwrap(),
-        )
-    };
+    let window = |more: &[&str]| run_reparo(&[&["window", "-from", &from], more].concat());
     let all = backups.path().display().to_string();
     let (json, _) = window(&["-full-backup", &all, "-format=json"]).unwrap();
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
@@ -325,11 +317,8 @@ async fn a_drill_leaves_only_its_metrics() {
     fs::create_dir(&temporary).unwrap();
     let temp_dir = temporary.display().to_string();
     let drill = |more: &[&str]| {
-        let mut command = Command::new(program("reparo"));
-        command
-            .args(["drill", "-from", &from, "-metrics", &metrics, "-temp-dir", &temp_dir])
-            .args(more);
-        output_of(command.output().unwrap())
+        let args = ["drill", "-from", &from, "-metrics", &metrics, "-temp-dir", &temp_dir];
+        run_reparo(&[&args, more].concat())
     };
     let start = tso("full_backup").to_string();
     let stop = tso("before_drop").to_string();

@@ -16,6 +16,7 @@ use prost::Message as _;
 use rustix::process::Signal;
 
 use crate::full_backup::{replayed, tso};
+use crate::support::run_reparo;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a server: ./dev test --all"]
@@ -266,9 +267,8 @@ fn a_restore_writes_nothing_if_a_table_is_older_than_its_range() -> Result<()> {
     }
     let folder = tempfile::tempdir()?;
     let backup = folder.path().join("backup").display().to_string();
-    let mut backing_up = Command::new(program("reparo"));
-    backing_up.args(["backup", "-live", &tidb.url(), "-table=shop.idle", "-out", &backup]);
-    crate::support::output_of(backing_up.output()?).map_err(anyhow::Error::msg)?;
+    run_reparo(&["backup", "-live", &tidb.url(), "-table=shop.idle", "-out", &backup])
+        .map_err(anyhow::Error::msg)?;
     let start = tidb.now();
     create(&tidb, "shop.new")?;
     tidb.sql("INSERT INTO shop.dropped VALUES (2); DROP TABLE shop.dropped")?;

@@ -9,7 +9,9 @@ use binlog_e2e::{Source, checkpoint, program};
 use binlog_testkit::{Comparison, Mariadb, Process, assert_same};
 
 use crate::sqlite;
-use crate::support::{file_checkpoint, output_of, start_drainer, start_pumps, wait_for_checkpoint};
+use crate::support::{
+    file_checkpoint, output_of, run_reparo, start_drainer, start_pumps, wait_for_checkpoint,
+};
 
 const LONG_TEXT_BYTES: usize = 5_000_000;
 const MANY_ROWS: i64 = 40_000;
@@ -106,12 +108,10 @@ async fn large_transactions_are_replicated_restored_and_printed() {
 
     let of_cluster = |flag: &str| format!("{flag}={}", cluster.display());
     let restored = folder.path().join("restored.db");
-    let reparo = Command::new(program("reparo"))
-        .args(["-from-pump", &of_cluster("-cluster-dir"), "-dest-type=sqlite"])
-        .arg(format!("-dest-path={}", restored.display()))
-        .arg(format!("-stop-tso={last}"))
-        .output();
-    output_of(reparo.unwrap()).unwrap();
+    let into = format!("-dest-path={}", restored.display());
+    let stop = format!("-stop-tso={last}");
+    run_reparo(&["-from-pump", &of_cluster("-cluster-dir"), "-dest-type=sqlite", &into, &stop])
+        .unwrap();
     assert_same(&expected, &sqlite::contents(&restored).await, &Comparison::exact());
 
     let stop = format!("--stop={last}");

@@ -7,7 +7,7 @@ use binlog_e2e::{System, program};
 use binlog_testkit::{Comparison, DatabaseContents, Mariadb, Replayer, assert_same, fixtures};
 
 use crate::sqlite;
-use crate::support::{Reparo, clear, dump, output_of, schemas};
+use crate::support::{Reparo, clear, dump, output_of, run_reparo, schemas};
 
 const TABLE: &str = "full_backup_point_recover_1.jan_test_1";
 const RENAME: &str = "-rename=full_backup_point_recover_1:restored_1,\
@@ -103,7 +103,7 @@ async fn of_two_restores_at_once_only_one_writes() {
     let into_server = || reparo.run(None, &range);
     let into_file = || {
         let destination = ["-dest-type=sqlite", &format!("-dest-path={}", file.display())];
-        output_of(Command::new(program("reparo")).args(range).args(destination).output().unwrap())
+        run_reparo(&[&range[..], &destination[..]].concat())
     };
     let restores: [&(dyn Fn() -> Result<(String, String), String> + Sync); 2] =
         [&into_server, &into_file];
@@ -198,31 +198,29 @@ async fn wrong_names_and_incomplete_undos_are_reported() {
     fixtures::unpack_drainer_files("seed", &files).unwrap();
     let pd = format!("-pd-urls={}", system.cluster.url());
     let files = format!("-data-dir={}", files.display());
-    let run =
-        |args: &[&str]| output_of(Command::new(program("reparo")).args(args).output().unwrap());
 
     // The table name has a typo.
     let mistyped = "-table=full_backup_point_recover_1.jan_tset_1";
     for word in [&[][..], &["look"], &["undo"]] {
-        let refused = run(&[word, &["-from-pump", &pd, mistyped]].concat()).unwrap_err();
+        let refused = run_reparo(&[word, &["-from-pump", &pd, mistyped]].concat()).unwrap_err();
         assert!(refused.contains(&format!("Did you mean {TABLE}")), "{word:?}: {refused}");
     }
-    let refused = run(&["look", &files, mistyped]).unwrap_err();
+    let refused = run_reparo(&["look", &files, mistyped]).unwrap_err();
     assert!(refused.contains(&format!("Did you mean {TABLE}")), "{refused}");
 
     // `activity` first lists the statements that deleted rows, and ends with commands.
     // These commands must work as printed.
     for source in [&["-from-pump", pd.as_str()][..], &[files.as_str()]] {
-        let (activity, _) = run(&[&["activity"], source].concat()).unwrap();
+        let (activity, _) = run_reparo(&[&["activity"], source].concat()).unwrap();
         let at = |text: &str| activity.find(text).unwrap_or_else(|| panic!("{text}: {activity}"));
         assert!(at("DROP and TRUNCATE statements:") < at("changed rows per"), "{activity}");
         assert!(at("commit_ts") < at("changed rows per"), "{activity}");
         assert!(activity.to_uppercase().contains("DROP DATABASE"), "{activity}");
     }
-    let (activity, _) = run(&["activity", "-from-pump", &pd]).unwrap();
+    let (activity, _) = run_reparo(&["activity", "-from-pump", &pd]).unwrap();
     let (_, delete) = activity.split_once("largest DELETE:").unwrap();
     let delete_ts = delete.split(' ').skip_while(|word| *word != "commit_ts").nth(1).unwrap();
-    let (commands, _) = run(&["activity", "-from-pump", &pd, "-stop", delete_ts]).unwrap();
+    let (commands, _) = run_reparo(&["activity", "-from-pump", &pd, "-stop", delete_ts]).unwrap();
     let command = commands.lines().last().unwrap();
     let programs = program("reparo").parent().unwrap().display().to_string();
     let path = format!("{programs}:{}", std::env::var("PATH").unwrap_or_default());
@@ -246,7 +244,7 @@ async fn wrong_names_and_incomplete_undos_are_reported() {
     let from = format!("-after-tso={start}");
     let undo = ["undo", "-from-pump", &pd, &from, "-table", TABLE];
     for rehearsed in [&[][..], &["-dry-run"]] {
-        let report = run(&[&undo[..], rehearsed].concat()).unwrap_err();
+        let report = run_reparo(&[&undo[..], rehearsed].concat()).unwrap_err();
         assert!(report.contains("the undo is incomplete"), "{report}");
         let advice = format!("-before {} -table {TABLE}", start.next());
         assert!(report.contains("CANNOT UNDO") && report.contains(&advice), "{report}");

@@ -12,7 +12,7 @@ use binlog_testkit::{
 };
 use binlog_types::{NodeId, TlsConfig, Ts};
 
-use crate::support::{Reparo, clear, dump, last_commit_ts, output_of, schemas};
+use crate::support::{Reparo, clear, dump, last_commit_ts, output_of, run_reparo, schemas};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a server: ./dev test --all"]
@@ -51,8 +51,7 @@ async fn restores_work_with_pumps_of_the_original() {
         );
         assert_same(&expected, &dump(&server, &all), &Comparison::with_mariadb());
     }
-    let alone = output_of(Command::new(program("reparo")).args([&named, &stop]).output().unwrap())
-        .unwrap_err();
+    let alone = run_reparo(&[&named, &stop]).unwrap_err();
     assert!(alone.contains("is an original pump: add -pd-urls"), "{alone}");
 
     // A pump that went offline within the range is missing. One that went offline before the range
@@ -111,9 +110,7 @@ async fn the_store_of_a_killed_pump_completes_the_running_ones() {
     const TEN_YEARS: u64 = 10 * 365 * 24 * 3600 * 1000;
     let later = Ts::new(last).physical() + TEN_YEARS;
     let later = format!("-stop-tso={}", Ts::compose(later, 0));
-    let beyond = output_of(
-        Command::new(program("reparo")).args(["-from-pump", &pd, &store, &later]).output().unwrap(),
-    );
+    let beyond = run_reparo(&["-from-pump", &pd, &store, &later]);
     assert!(beyond.unwrap_err().contains("is complete only through"));
 
     // Without any running pump, reparo needs all stores.

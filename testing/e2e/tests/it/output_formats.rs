@@ -4,22 +4,17 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use binlog_e2e::{System, program};
+use binlog_e2e::System;
 use binlog_testkit::{Comparison, Mariadb, Replayer, SqlServer, assert_same, fixtures};
 use serde_json::Value;
 
-use crate::support::{clear, dump, output_of, schemas};
+use crate::support::{clear, dump, output_of, run_reparo, schemas};
 
 async fn replayed(fixture: &str) -> System {
     let system = System::start(fixture, 1).unwrap();
     let replayer = Replayer::fixture(fixture, &system.hosts()).unwrap();
     replayer.run_all(Some(&system.cluster)).await.unwrap();
     system
-}
-
-/// Runs `reparo`. Returns its standard output and standard error, or the error.
-fn reparo(args: &[&str]) -> Result<(String, String), String> {
-    output_of(Command::new(program("reparo")).args(args).output().unwrap())
 }
 
 /// Loads an SQL file with a client that uses another character set and default settings.
@@ -49,7 +44,8 @@ async fn the_sql_output_gives_the_same_rows_as_a_restore() {
             let file = folder.path().join(format!("{fixture}-{point}.sql"));
             let to = format!("-dest-path={}", file.display());
             let stop = format!("-stop-tso={}", at.tso);
-            reparo(&[&["-from-pump", &pd, &stop, "-dest-type=sql", &to], only].concat()).unwrap();
+            run_reparo(&[&["-from-pump", &pd, &stop, "-dest-type=sql", &to], only].concat())
+                .unwrap();
             load(&server, &file);
             let mut expected = fixtures::contents(fixture, &point).unwrap();
             if fixture == "types" {
@@ -59,7 +55,7 @@ async fn the_sql_output_gives_the_same_rows_as_a_restore() {
                 .numeric("types", "floats", "d")
                 .numeric("types_v1", "floats", "d");
             assert_same(&expected, &dump(&server, &all), &comparison);
-            let refused = reparo(&["-from-pump", &pd, "-dest-type=sql", &to]).unwrap_err();
+            let refused = run_reparo(&["-from-pump", &pd, "-dest-type=sql", &to]).unwrap_err();
             assert!(refused.contains("cannot write to"), "an existing file stays: {refused}");
         }
     }
@@ -76,7 +72,7 @@ fn the_sql_output_works_with_binlog_files() {
     let sql = folder.path().join("out.sql");
     let to = format!("-dest-path={}", sql.display());
     let stop = format!("-stop-tso={at}");
-    reparo(&[&files, "-archive-timezone=UTC", "-dest-type=sql", &to, &stop]).unwrap();
+    run_reparo(&[&files, "-archive-timezone=UTC", "-dest-type=sql", &to, &stop]).unwrap();
     load(&server, &sql);
     let expected = fixtures::contents("seed", "before_drop").unwrap();
     assert_same(&expected, &dump(&server, &schemas("seed")), &Comparison::with_mariadb());
@@ -93,9 +89,9 @@ async fn all_output_formats_have_the_same_changes() {
     let stop = ["-stop-datetime", "2026-11-22 13:57:52 Europe/Berlin"];
 
     // `plan` must predict the restore, with the registry and with a pump's address.
-    let (plan, _) = reparo(&[&["plan"][..], &registry, &stop].concat()).unwrap();
-    let (rehearsal, _) = reparo(&[&registry[..], &stop, &["-dry-run"]].concat()).unwrap();
-    let (of_host, _) = reparo(&[&["plan", &host][..], &stop].concat()).unwrap();
+    let (plan, _) = run_reparo(&[&["plan"][..], &registry, &stop].concat()).unwrap();
+    let (rehearsal, _) = run_reparo(&[&registry[..], &stop, &["-dry-run"]].concat()).unwrap();
+    let (of_host, _) = run_reparo(&[&["plan", &host][..], &stop].concat()).unwrap();
     let heart = |text: &str| {
         let lines = text.lines().filter(|line| line.contains("rows") || line.contains("DDL"));
         lines.map(str::to_owned).collect::<Vec<_>>()
@@ -105,13 +101,13 @@ async fn all_output_formats_have_the_same_changes() {
     assert_eq!(heart(&plan), heart(&of_host));
 
     let (memory, output) =
-        reparo(&[&registry[..], &stop, &["-dest-type=memory"]].concat()).unwrap();
+        run_reparo(&[&registry[..], &stop, &["-dest-type=memory"]].concat()).unwrap();
     assert!(memory.is_empty() && output.contains("restored all changes from "), "{output}");
     let rows =
         output.split(" transactions with ").nth(1).and_then(|rest| rest.split(" rows").next());
     let rows: usize = rows.unwrap().parse().unwrap();
 
-    let (json, _) = reparo(&[&registry[..], &stop, &["-dest-type=json"]].concat()).unwrap();
+    let (json, _) = run_reparo(&[&registry[..], &stop, &["-dest-type=json"]].concat()).unwrap();
     let lines: Vec<Value> = json.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let changes: Vec<&Value> = lines.iter().filter(|line| line["type"] != "ddl").collect();
     assert_eq!(changes.len(), rows);
@@ -121,7 +117,7 @@ async fn all_output_formats_have_the_same_changes() {
         (&Value::from("jan_test_1"), &Value::from(1))
     );
 
-    let (csv, _) = reparo(&[&registry[..], &stop, &["-dest-type=csv"]].concat()).unwrap();
+    let (csv, _) = run_reparo(&[&registry[..], &stop, &["-dest-type=csv"]].concat()).unwrap();
     let columns: usize = changes
         .iter()
         .map(|change| {
@@ -138,19 +134,20 @@ async fn all_output_formats_have_the_same_changes() {
     // Select only the changes of a few seconds.
     let between =
         ["-start-datetime", "2026-11-22T12:57:49Z", "-stop-datetime", "2026-11-22T12:57:52Z"];
-    let (json, _) = reparo(&[&registry[..], &between, &["-dest-type=json"]].concat()).unwrap();
+    let (json, _) = run_reparo(&[&registry[..], &between, &["-dest-type=json"]].concat()).unwrap();
     assert_eq!((json.lines().count(), json.contains(r#""type":"delete""#)), (1, true), "{json}");
 
     // TiDB gets its own statements. Other databases get statements that they support.
     let created = |dialect: &str| {
-        let (sql, _) =
-            reparo(&[&registry[..], &stop, &["-dest-type=sql", "-sql-dialect", dialect]].concat())
-                .unwrap();
+        let (sql, _) = run_reparo(
+            &[&registry[..], &stop, &["-dest-type=sql", "-sql-dialect", dialect]].concat(),
+        )
+        .unwrap();
         sql
     };
     assert!(created("tidb").contains("/*T! , allow_auto_random_explicit_insert = 1 */"));
     assert_ne!(created("tidb"), created("mariadb"));
-    let refused = reparo(&[&registry[..], &["-sql-dialect=oracle"]].concat()).unwrap_err();
+    let refused = run_reparo(&[&registry[..], &["-sql-dialect=oracle"]].concat()).unwrap_err();
     assert!(refused.contains("-sql-dialect"), "{refused}");
 }
 
@@ -160,7 +157,7 @@ async fn look_finds_a_row_by_its_key() {
     let system = replayed("seed").await;
     let pd = format!("-pd-urls={}", system.cluster.url());
     let table = "-table=full_backup_point_recover_1.jan_test_1";
-    let look = |more: &[&str]| reparo(&[&["look", "-from-pump", &pd, table], more].concat());
+    let look = |more: &[&str]| run_reparo(&[&["look", "-from-pump", &pd, table], more].concat());
     let (history, output) = look(&["-key=1"]).unwrap();
     let kind = |line: &str| {
         ["INSERT", "UPDATE", "DELETE"]
@@ -181,10 +178,10 @@ async fn look_finds_a_row_by_its_key() {
     let folder = tempfile::tempdir().unwrap();
     fixtures::unpack_drainer_files("seed", folder.path()).unwrap();
     let files = format!("-data-dir={}", folder.path().display());
-    let refused = reparo(&["look", &files, table, "-key=1"]).unwrap_err();
+    let refused = run_reparo(&["look", &files, table, "-key=1"]).unwrap_err();
     assert!(refused.contains("do not tell which columns are a table's key"), "{refused}");
     let (of_files, _) =
-        reparo(&["look", &files, "-archive-timezone=UTC", table, "-key=id=1"]).unwrap();
+        run_reparo(&["look", &files, "-archive-timezone=UTC", table, "-key=id=1"]).unwrap();
     assert_eq!(of_files.lines().filter_map(kind).collect::<Vec<_>>(), kinds, "{of_files}");
 }
 
@@ -201,7 +198,7 @@ async fn undo_reverts_the_rows_that_match_a_condition() {
     let stop = format!("-stop-tso={}", at("before_drop"));
     let table = "-table=full_backup_point_recover_1.jan_test_1";
     let undo = |word: &str, condition: &str| {
-        reparo(&[word, "-from-pump", &pd, &seen, &stop, table, &format!("-where={condition}")])
+        run_reparo(&[word, "-from-pump", &pd, &seen, &stop, table, &format!("-where={condition}")])
     };
     // No such row was deleted.
     let (nothing, _) = undo("undo", "old.name = 'nobody'").unwrap();
@@ -235,6 +232,7 @@ async fn undo_reverts_the_rows_that_match_a_condition() {
     )
     .unwrap();
     let config = format!("-config={}", config.display());
-    let everything = reparo(&["undo", "-from-pump", &pd, "-dest-type=mysql", &config]).unwrap_err();
+    let everything =
+        run_reparo(&["undo", "-from-pump", &pd, "-dest-type=mysql", &config]).unwrap_err();
     assert!(everything.contains("needs a start"), "{everything}");
 }

@@ -2,14 +2,13 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::Command;
 
-use binlog_e2e::{System, program};
+use binlog_e2e::System;
 use binlog_testkit::{Replayer, S3Server, fixtures};
 use parquet::file::reader::SerializedFileReader;
 use serde_json::Value;
 
-use crate::support::output_of;
+use crate::support::run_reparo;
 
 pub(crate) const DATABASE: &str = "full_backup_point_recover_1";
 
@@ -58,14 +57,7 @@ async fn parquet_files_have_the_rows_of_the_json_output() {
     let pd = format!("-pd-urls={}", system.cluster.url());
     let table = format!("-table={DATABASE}.jan_test_1");
     let reparo = |args: &[&str], more: &[&str]| {
-        output_of(
-            Command::new(program("reparo"))
-                .args(args)
-                .args(["-from-pump", &pd, &table])
-                .args(more)
-                .output()
-                .unwrap(),
-        )
+        run_reparo(&[args, &["-from-pump", &pd, &table], more].concat())
     };
     let points = fixtures::points("seed").unwrap();
     let middle = points["before_delete"].tso.to_string();

@@ -6,7 +6,7 @@ use binlog_e2e::{System, program};
 use binlog_testkit::{Comparison, Mariadb, Replayer, assert_same, fixtures};
 use sqlx::{Connection as _, SqliteConnection};
 
-use crate::support::{Reparo, dump, output_of, schemas};
+use crate::support::{Reparo, dump, output_of, run_reparo, schemas};
 
 async fn replayed(fixture: &str) -> System {
     let system = System::start(fixture, 1).unwrap();
@@ -39,11 +39,7 @@ async fn prove_confirms_restores_into_mariadb_and_sqlite() {
 
         let file = folder.path().join(fixture);
         let to = ["-dest-type=sqlite", &format!("-dest-path={}", file.display())];
-        let run = |word: &[&str]| {
-            output_of(
-                Command::new(program("reparo")).args(word).args(source).args(to).output().unwrap(),
-            )
-        };
+        let run = |word: &[&str]| run_reparo(&[word, &source[..], &to[..]].concat());
         let missing = run(&["prove"]).unwrap_err();
         assert!(missing.contains("there is no such file"), "{missing}");
         run(&[]).unwrap();

@@ -9,7 +9,7 @@ use binlog_e2e::{Source, program};
 use binlog_testkit::{Comparison, Process, S3Server, assert_same, wait_until};
 
 use crate::sqlite;
-use crate::support::{output_of, start_pumps_with};
+use crate::support::{output_of, run_program, start_pumps_with};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -114,9 +114,8 @@ async fn the_archives_are_enough_when_the_disks_are_lost() {
     cluster.pumps[0].kill9();
     std::fs::remove_dir_all(cluster.path("pump0")).unwrap();
     cluster.restore(&[]).await.unwrap();
-    let verify =
-        Command::new(program("tools")).args(["verify", "-store", &cluster.url]).output().unwrap();
-    assert_eq!(output_of(verify).unwrap().0.matches(" records, ").count(), 2);
+    let verify = run_program("tools", &["verify", "-store", &cluster.url]);
+    assert_eq!(verify.unwrap().0.matches(" records, ").count(), 2);
 
     // One archive alone does not pass for the whole cluster.
     let folder =
@@ -125,8 +124,7 @@ async fn the_archives_are_enough_when_the_disks_are_lost() {
         let url = cluster
             .url
             .replace("/pumps?", &format!("/pumps/{}?", folder.file_name().unwrap().display()));
-        let stat = Command::new(program("tools")).args(["stat", "-from", &url]).output().unwrap();
-        output_of(stat).unwrap().0.starts_with("pump pump0")
+        run_program("tools", &["stat", "-from", &url]).unwrap().0.starts_with("pump pump0")
     };
     std::fs::remove_dir_all(folder.into_iter().find(of_first_pump).unwrap()).unwrap();
     let alone = cluster.restore(&[]).await.unwrap_err();

@@ -145,6 +145,16 @@ impl Reparo {
     }
 }
 
+/// Runs one of our programs to completion. The result is that of [`output_of`].
+pub(crate) fn run_program(name: &str, args: &[&str]) -> Result<(String, String), String> {
+    output_of(Command::new(program(name)).args(args).output().unwrap())
+}
+
+/// Runs `reparo` to completion.
+pub(crate) fn run_reparo(args: &[&str]) -> Result<(String, String), String> {
+    run_program("reparo", args)
+}
+
 /// The standard output and standard error of a program. If it failed, an error with both.
 pub(crate) fn output_of(output: Output) -> Result<(String, String), String> {
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
