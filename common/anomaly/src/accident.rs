@@ -1,4 +1,5 @@
-//! Describes an accident.
+//! Describes an *accident*: a DDL that removes data, or a transaction that deletes or updates far
+//! more rows than is usual for its table. The pump's alert and `reparo activity` report them.
 
 use binlog_types::RecordId;
 

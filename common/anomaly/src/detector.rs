@@ -1,4 +1,6 @@
-//! Ranks the transactions of each table, and remembers the DDLs that delete data.
+//! Finds *accidents* (likely user mistakes) in a stream of events, for the pump's alert,
+//! `reparo activity`, the console and the incident search. It ranks the deletes and updates of each
+//! table by size, and remembers the DDLs that delete data.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, VecDeque};

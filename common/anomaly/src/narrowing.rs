@@ -1,4 +1,5 @@
-//! Recognizes column type changes that may round or truncate values.
+//! Recognizes column type changes that may round or truncate values. The incident search and reparo
+//! treat such an ALTER as a DDL that has removed data.
 
 use binlog_catalog::column_pairs::new_column_ids;
 use binlog_catalog::{Column, ColumnType, Ddl, Table, tp};

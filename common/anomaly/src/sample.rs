@@ -1,4 +1,5 @@
-//! Tracks a few rows of an accident, to detect whether somebody undoes it.
+//! Tracks a few rows of an *accident* (an unusually large delete or update), so that the detector
+//! notices when a later transaction restores them, and reports the accident as undone.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,6 @@
 //! Determines, in bounded memory, whether a transaction updated rows that some other transactions
-//! did not.
+//! did not. The accident detector uses this to tell an undo from an unrelated mass update that
+//! happens to restore the sampled values.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 

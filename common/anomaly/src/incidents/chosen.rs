@@ -1,5 +1,5 @@
-//! Builds runs from transactions that the user selected explicitly, and that are not anomalous by
-//! themselves.
+//! Builds *runs* (series of similar transactions) from transactions that are not anomalous by
+//! themselves, such as those that the user selects with `reparo rescue -where`.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,8 @@ use binlog_types::RecordId;
 use super::incident::Run;
 use super::outline::{Effect, OpenOutline};
 
-/// Groups whole transactions by shape, excluding the transactions of undos.
+/// Groups whole transactions by *shape* (their operations on each table), excluding the
+/// transactions of undos.
 #[derive(Debug, Default)]
 pub struct ChosenRuns {
     open: OpenOutline,

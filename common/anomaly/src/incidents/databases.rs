@@ -1,4 +1,5 @@
-//! Splits a migration into incidents for unrelated databases.
+//! Splits a *migration* (DDLs that closely follow each other) into one incident per set of related
+//! databases, so that unrelated databases can be rescued separately.
 
 use std::collections::BTreeSet;
 

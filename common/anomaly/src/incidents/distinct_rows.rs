@@ -1,4 +1,5 @@
-//! Counts distinct deleted and updated rows, so that repeated writes to one row count once.
+//! Counts distinct deleted and updated rows for the incident search, so that repeated writes to one
+//! row do not look like a mass change.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -14,7 +15,7 @@ pub(super) struct DistinctRows {
 }
 
 impl DistinctRows {
-    /// For rows that were not decoded.
+    /// For rows that were not decoded. They count as `MIN_ROWS` distinct rows, not as none.
     pub(super) const UNKNOWN: Self =
         DistinctRows { hashes_of_keys: Vec::new(), without_key: MIN_ROWS };
 

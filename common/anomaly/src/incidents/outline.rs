@@ -1,4 +1,5 @@
-//! Summarizes what a transaction does to each table.
+//! Summarizes what a transaction does to each table. The incident search groups transactions by the
+//! *shape* of this outline: the tables, the kinds of change and the updated columns.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
 //! Finds the minutes in which far more rows of a table were deleted or updated than in the
-//! preceding half hour.
+//! preceding half hour. Where the pumps have returned only row counts, the incident search reads
+//! these minutes in full.
 
 use std::collections::{BTreeMap, HashMap};
 

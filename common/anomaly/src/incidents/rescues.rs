@@ -1,4 +1,5 @@
-//! Tracks rescues through their marker rows, for readers that have only the binlogs.
+//! Tracks which incidents `reparo rescue` has repaired, for readers that have only the binlogs. A
+//! rescue records its state in *marker rows*, whose changes appear in the binlogs.
 
 use std::collections::HashMap;
 

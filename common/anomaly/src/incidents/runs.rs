@@ -1,8 +1,9 @@
 //! Groups transactions into *bursts*, in bounded memory. `standing_out` combines the anomalous
-//! bursts into runs.
+//! bursts into *runs*: the series of transactions that make up an incident, such as a DELETE loop.
 //!
-//! The transactions of a burst have the same shape and similar sizes, with no long pause between
-//! them. Each statement of a busy application therefore forms one endless burst.
+//! The transactions of a burst have the same *shape* (tables, kinds of change and updated columns)
+//! and similar sizes, with no long pause between them. Each statement of a busy application
+//! therefore forms one endless burst.
 
 mod standing_out;
 
@@ -46,6 +47,7 @@ struct Burst {
     longest_pause: u64,
     /// For each effect of the shape.
     rows: Vec<u64>,
+    /// The deleted and updated rows.
     lost_rows: u64,
     distinct: DistinctRows,
     /// How many rows the same operations had changed in its tables before it began.
