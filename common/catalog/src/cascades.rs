@@ -1,4 +1,5 @@
 //! Finds the cascading foreign keys through which a change to one table propagates to others.
+//! reparo uses them to find the child rows that an undo should restore along with their parents.
 
 use std::collections::{BTreeSet, HashMap};
 

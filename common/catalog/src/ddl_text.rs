@@ -1,4 +1,5 @@
-//! Parses the text of a DDL for details that its DDL job omits.
+//! Parses the text of a DDL for details that its DDL job omits: the names in a RENAME TABLE, and
+//! the value in a `SELECT SETVAL(…)`.
 
 use crate::cursor::Cursor;
 use crate::sql::{Token, tokens};

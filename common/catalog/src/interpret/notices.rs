@@ -1,4 +1,6 @@
-//! Collects [`Remarks`] from notices and DDLs: suspect tables, and the values of sequences.
+//! Collects [`Remarks`], the information that the interpreter reports in addition to events, such
+//! as suspect tables (*doubts*) and the values of sequences. They come from DDLs and from
+//! *notices*: records in which a pump in capture mode reports changes that no row carries.
 
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, TableId};
 

@@ -1,4 +1,5 @@
-//! Caches the plans for decoding the rows of each table.
+//! Caches the interpreter's decoding *plans*. A plan maps the rows written under one version of a
+//! table (the *source*) to the columns of another (the *target*).
 
 use std::collections::HashMap;
 use std::sync::Arc;

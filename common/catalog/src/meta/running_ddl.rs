@@ -1,4 +1,5 @@
-//! Detects that a DDL is changing a table.
+//! Detects from a table's JSON in TiKV that a DDL or an import is changing it. The schema readers
+//! use this to recognize intermediate definitions.
 
 use serde_json::{Map, Value};
 

@@ -1,4 +1,5 @@
-//! Finds the names to which tables are renamed in a range.
+//! Finds the names to which tables are renamed in a range, so that reparo can follow a selected
+//! table after a rename.
 
 use std::collections::HashSet;
 

@@ -1,4 +1,5 @@
-//! Converts rows from TiKV's storage format to the binlog format.
+//! Converts rows from TiKV's storage format to the binlog format, for capture mode and for the
+//! pump's saved copies.
 //!
 //! A stored row omits the columns that are in its key, most NULLs, and the columns that were added
 //! after it was written. The conversion fills in all of them.

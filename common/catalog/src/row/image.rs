@@ -1,4 +1,5 @@
-//! The datums of a row, already encoded for a binlog.
+//! The buffer in which `converter` assembles a row from TiKV, with each value already encoded as a
+//! binlog datum.
 
 use std::ops::Range;
 

@@ -1,4 +1,5 @@
-//! The partitions that a DDL job has dropped, truncated or exchanged.
+//! The partitions that a DDL job has dropped, truncated or exchanged. The interpreter uses them to
+//! recognize the rows that concurrent transactions wrote into those partitions.
 
 use std::collections::HashSet;
 use std::sync::Arc;

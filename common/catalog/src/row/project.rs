@@ -1,4 +1,5 @@
-//! Converts rows to another version of their table.
+//! Converts decoded rows to a later version of their table, so that `reparo undo` can restore rows
+//! that were changed before a DDL.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Decodes selected columns from the rows that a TiKV scan returns.
+//! Decodes selected columns from the rows that a TiKV scan returns. The pump uses this to save the
+//! data that a DDL has removed, and `reparo undo -with-ddl` to read those saved copies.
 
 use std::sync::Arc;
 
