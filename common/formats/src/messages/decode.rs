@@ -1,4 +1,4 @@
-//! Decodes messages to events.
+//! Decodes the protobuf messages of a relay log or a Kafka topic to events.
 
 use std::collections::HashMap;
 use std::mem;

@@ -1,4 +1,4 @@
-//! Encodes events as messages.
+//! Encodes events as the protobuf messages of the drainer's relay log.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Converts table definitions.
+//! Converts table definitions to and from their form in Kafka and relay log messages.
 
 use std::io::{Read as _, Write as _};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Converts single values.
+//! Converts single column values to and from their form in Kafka and relay log messages.
 
 use binlog_catalog::codec::Reader;
 use binlog_catalog::{Column, JsonBinary, TimeKind, Value, tp};
