@@ -1,4 +1,5 @@
-//! The per-pump state of the merge.
+//! The per-pump state of the merge that orders the records of all pumps by commit. A *member* is
+//! one of these pumps, and a *replica* is a member in capture mode, not a downstream database.
 
 use std::collections::VecDeque;
 
