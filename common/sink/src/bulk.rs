@@ -1,5 +1,5 @@
 //! Bulk-loads a table outside the replication stream, writing the same columns and values as a sink
-//! would.
+//! would. Used by the drainer's table copies and repairs, and by reparo's DDL undo and rescue.
 
 use binlog_catalog::{Row, Table, TableRef};
 use binlog_sql_client::{DbKind, Session};

@@ -1,5 +1,5 @@
-//! Tracks the age of binlog files in a way that is immune to clock jumps. Only the time during
-//! which the drainer runs counts.
+//! Tracks the age of the drainer's binlog files for their retention period, in a way that is immune
+//! to clock jumps. Only the time during which the drainer runs counts.
 
 use std::path::PathBuf;
 use std::time::Duration;

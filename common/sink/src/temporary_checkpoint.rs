@@ -1,4 +1,5 @@
 //! The checkpoint of a secondary sink that temporarily runs alongside the main replication sink.
+//! The drainer uses such a sink to bring a table copy up to date.
 
 use binlog_sql_client::{Destination, Error, OwnTable, Session};
 

@@ -1,5 +1,5 @@
-//! Describes tables and databases as the MySQL binlog defines them, to answer clients' metadata
-//! queries.
+//! Describes tables and databases as the drainer's MySQL binlog defines them, so that its MySQL
+//! port can answer metadata queries such as SHOW CREATE TABLE.
 
 use binlog_catalog::{Column, Index, IndexColumn, Table, flag, tp};
 use binlog_formats::mysql_binlog::COLLATIONS;

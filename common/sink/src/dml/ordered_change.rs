@@ -1,4 +1,5 @@
-//! A row change with its position in the stream.
+//! A row change with its position in the stream, for the changes that the sink applies one by one
+//! in stream order instead of merging them.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Determines which table names a DDL claims, keeps and releases.
+//! Determines which table names a DDL claims, keeps and releases, so that suspect flags (*doubts*)
+//! and quarantines stay with the right table.
 
 use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableRef};

@@ -1,5 +1,5 @@
-//! Detects DDLs that may leave a replica inconsistent with TiDB, even though the binlog is
-//! complete.
+//! Detects DDLs that may leave a MySQL replica of the drainer's binlog inconsistent with TiDB, even
+//! though the binlog is complete. Each result is a *doubt*: a flag that marks a table as suspect.
 
 use binlog_catalog::{Ddl, doubt_about};
 use binlog_sql_client::DbKind;

@@ -1,4 +1,5 @@
-//! A connection that can flag tables as suspect.
+//! The sink's connection to the downstream. It shares the sink's *doubts*, so that it can flag a
+//! table as suspect (possibly inconsistent with the upstream) when the server alters a value.
 
 use std::ops::{Deref, DerefMut};
 
