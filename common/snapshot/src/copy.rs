@@ -1,5 +1,5 @@
-//! Copies tables of a snapshot into a database. The copies have temporary names until all of them
-//! are complete.
+//! Copies tables of a snapshot into a database, for `reparo restore -live`. The copies have
+//! temporary names until all of them are complete. The drainer's table copies use `fill` instead.
 
 use std::sync::Arc;
 use std::time::Duration;

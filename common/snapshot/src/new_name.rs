@@ -1,4 +1,4 @@
-//! Databases that are renamed downstream.
+//! Maps upstream database names to downstream ones, for reparo's table copies and backup loads.
 
 use std::sync::Arc;
 

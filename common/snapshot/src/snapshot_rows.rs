@@ -1,4 +1,4 @@
-//! Reads all rows of a table at a snapshot.
+//! Streams all rows of a table at a snapshot, for reparo's backups, table copies and DDL undos.
 
 use binlog_catalog::{Column, Row, TableRef, Value};
 

@@ -1,4 +1,5 @@
-//! The tables of a snapshot.
+//! The definition and size of an upstream table in a snapshot, as reparo needs them to dump or copy
+//! it.
 
 use std::collections::HashSet;
 

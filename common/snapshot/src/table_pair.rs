@@ -1,4 +1,5 @@
-//! An upstream table and its replica.
+//! An upstream table and its downstream counterpart: the two sides of a bulk load, a consistency
+//! check or a repair.
 
 use std::sync::Arc;
 

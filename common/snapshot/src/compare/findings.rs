@@ -1,4 +1,5 @@
-//! Counts the differences of a table, and keeps a few of them for the report.
+//! The result of a consistency check: counts the rows that differ between an upstream table and its
+//! replica, and keeps the keys of a few for the report.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Reports what a fill has written, even after GC has passed its snapshot.
+//! Reports what a *fill* (a resumable bulk load from a TiDB snapshot) has written, even after GC
+//! has passed its snapshot. The drainer's initial load uses this to resume or clean up.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Rewrites the values in a batch that belong to columns of a given type.
+//! Rewrites the values of all columns of one type in a batch of rows from a backup, before it is
+//! loaded. `json_doubles` and `vectors` supply the new values.
 
 use binlog_catalog::cursor::{Cursor, split_at_commas};
 use binlog_catalog::sql::{Token, TokenKind, tokens};
