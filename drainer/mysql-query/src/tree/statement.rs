@@ -1,4 +1,4 @@
-//! Statements.
+//! The syntax tree of the statements that clients send to the drainer's MySQL port.
 
 use super::query::{Expr, Limit, Query, Scope, TableName, Variable};
 

@@ -1,4 +1,4 @@
-//! Expressions.
+//! Resolves the names in a parsed expression and derives its type, which yields a `Term`.
 
 use super::binder::Binder;
 use super::literal;

@@ -1,4 +1,4 @@
-//! Tables, derived tables and joins.
+//! Resolves the FROM clause of a parsed query: its tables, derived tables and joins.
 
 use std::collections::HashSet;
 use std::slice::from_ref;
