@@ -1,4 +1,5 @@
-//! Converts between a commit_ts, a GTID and a position.
+//! Converts between a commit_ts, a GTID and a file position in the drainer's MySQL binlog, for the
+//! HTTP endpoint behind `binlogctl locate`.
 
 use std::path::Path;
 

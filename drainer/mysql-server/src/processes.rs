@@ -1,4 +1,5 @@
-//! The statements and commands about the port's own connections.
+//! Handles the statements and commands about the clients of the drainer's MySQL port, such as SHOW
+//! PROCESSLIST, SHOW REPLICAS and KILL.
 
 use binlog_mysql_query::SqlError;
 use binlog_mysql_query::result::{Column, NOT_FIXED_DECIMALS, Relation, Type, collation, flag, tp};

@@ -1,4 +1,5 @@
-//! Queries TiDB for table size estimates.
+//! Queries TiDB for table size estimates, which the MySQL port reports in its system tables and in
+//! EXPLAIN. Dump tools size their chunks by them.
 
 use binlog_catalog::TableRef;
 use binlog_catalog::names::QualifiedName;
