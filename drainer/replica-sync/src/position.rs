@@ -1,4 +1,5 @@
-//! Finds a position at which a downstream table must be identical to the upstream snapshot.
+//! Pauses replication at a position at which a downstream table must be identical to the upstream
+//! snapshot, so that a consistency check or a row repair can compare the two.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use crate::pause::Pause;
 /// How long TiKV's GC stays held while a blocked replication grants no pause.
 const MAX_BLOCKED_HOLD: Duration = Duration::from_secs(60);
 
-/// A pause above which no earlier run has applied anything.
+/// A replication pause beyond whose position no earlier run of the drainer has applied anything.
 pub(super) struct ExactPause {
     pub(super) pause: Pause,
     /// Keeps the source readable at the position of the pause.

@@ -1,5 +1,5 @@
-//! Rolls the tables that were completed at an earlier snapshot forward to a new one by applying
-//! binlogs.
+//! When an interrupted initial load moves to a newer snapshot, rolls the tables that it had already
+//! completed forward by applying binlogs (a *catch-up*), so that they need not be copied again.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -43,6 +43,7 @@ impl Cost {
 
 enum Outcome {
     Kept { rows: u64 },
+    /// The table is discarded from the initial load's progress, for the given reason.
     Lost(String),
 }
 

@@ -1,4 +1,5 @@
-//! The journal's record of which tables are replicated, and under which downstream names.
+//! The record, in the journal of table copies, of which tables are replicated and under which
+//! downstream names. After a restart, it reveals the tables that a changed filter or route adds.
 
 use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{FilterLists, TableFilter};

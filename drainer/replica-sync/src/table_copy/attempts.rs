@@ -1,4 +1,4 @@
-//! Decides when a copy gives up.
+//! The retry policy of a table copy: how long to back off after a failure, and when to give up.
 
 use std::time::Duration;
 
@@ -13,7 +13,9 @@ const MAX_SNAPSHOTS: u32 = 5;
 /// How far a copy has come. A later step is greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum CopyStep {
+    /// The number of rows copied from the snapshot.
     Rows(u64),
+    /// The commit_ts that the copy has reached while catching up.
     Position(CommitTs),
     /// The copy has caught up. That it follows the replication from then on is no progress.
     Replication,
