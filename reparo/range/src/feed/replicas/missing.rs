@@ -1,4 +1,5 @@
-//! Finds where the replicas do not cover the requested tables, and explains why.
+//! Finds where the *replicas* do not cover the requested tables, and explains why. A replica here
+//! is a pump in capture mode, not a downstream database.
 
 use std::cmp::Reverse;
 
