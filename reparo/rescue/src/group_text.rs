@@ -1,4 +1,6 @@
-//! Formats the groups and questions of a request.
+//! Formats the groups of a rescue, and its questions about them, for the plan and the final report.
+//! A *group* is a set of similar transactions within one period. A *question* asks the user whether
+//! some groups are part of the mistake.
 
 use std::cmp::Reverse;
 

@@ -10,10 +10,11 @@
 //!
 //! 1. `cluster` connects, holds back TiKV's GC, and selects the source of the changes.
 //! 2. `list` searches for incidents and groups, and `samples` reads some of their values.
-//! 3. `proposal` uses `binlog_txn_correlation` to label the groups around the selected incidents. `request`
-//!    builds a plan for each incident, and `group_text` formats its groups. `plans` stores all
-//!    plans in the database.
-//! 4. `reading` feeds the plans and binlogs to `binlog_row_history`, which computes each row's target.
+//! 3. `proposal` uses `binlog_txn_correlation` to label the groups around the selected incidents.
+//!    `request` builds a plan for each incident, and `group_text` formats its groups. `plans`
+//!    stores all plans in the database.
+//! 4. `reading` feeds the plans and binlogs to `binlog_row_history`, which computes each row's
+//!    target.
 //! 5. `preview` shows what would change, and `write` applies it. `definitions` restores indexes and
 //!    constraints, and `ttl` stops a wrong TTL.
 //! 6. `verdict` reports what still differs.

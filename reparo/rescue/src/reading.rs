@@ -1,4 +1,5 @@
-//! Reads the history that a set of plans needs, and computes their targets.
+//! Reads the binlogs that a rescue's plans need, and has `binlog_row_history` compute each row's
+//! *target*: its state without the changes that the plans label as mistakes.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +35,7 @@ pub(crate) struct Reading {
 
 type Names = BTreeSet<QualifiedName>;
 
-/// `own` holds indexes into `plans`.
+/// `own` holds the indexes into `plans` of the plans that the current command executes.
 pub(crate) async fn read(
     cluster: &mut Cluster,
     plans: &mut Plans,

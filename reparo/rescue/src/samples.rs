@@ -1,4 +1,5 @@
-//! Finds a sample change for each group, because a timeline does not store row values.
+//! Finds an example row change to show the user for each group of similar transactions. The groups
+//! come from a `Timeline` of `binlog_txn_correlation`, which does not store whole rows.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

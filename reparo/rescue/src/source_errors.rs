@@ -1,4 +1,5 @@
-//! Errors for a source from which binlogs are missing.
+//! Adapts the errors about missing binlogs to `reparo rescue`, by replacing their advice to use
+//! `-allow-gaps` with remedies that apply to a rescue.
 
 use binlog_hints::missing_binlogs::without_allow_gaps;
 use binlog_range::Error as RangeError;

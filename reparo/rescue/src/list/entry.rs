@@ -1,4 +1,5 @@
-//! One entry of the list.
+//! One incident in the list that `reparo rescue` prints, as text or JSON, with the command that
+//! rescues it.
 
 use std::fmt;
 
@@ -16,7 +17,8 @@ pub(super) struct Entry {
     pub(super) incident: Incident,
     /// Its rescues so far.
     pub(super) history: Vec<String>,
-    /// Whether `-dismiss` has closed it, so that some rows may still be damaged.
+    /// Whether `-dismiss` has closed it despite the problems (*findings*) in its final report, so
+    /// that some rows may still be damaged.
     pub(super) is_dismissed: bool,
     /// Its tables that the user has not selected.
     pub(super) left_out: Vec<String>,
@@ -26,6 +28,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
+    /// Whether it has not been fully undone.
     pub(super) fn is_open(&self) -> bool {
         self.incident.undone != Undone::Yes
     }

@@ -1,6 +1,6 @@
-//! Opens the range of a list. It normally covers all tables, because a transaction may also change
-//! tables outside the selection. TiKV has no binlog index and would scan every region, so only the
-//! selected databases are read from it.
+//! Opens the binlog range in which `reparo rescue` searches for incidents. It normally covers all
+//! tables, because a transaction may also change tables outside the selection. TiKV has no binlog
+//! index and would scan every region, so only the selected databases are read from it.
 
 use anyhow::Result;
 use binlog_anomaly::incidents::{ChosenRuns, Incident};

@@ -11,6 +11,7 @@ use binlog_types::CommitTs;
 pub(crate) struct PastUndo {
     pub(crate) id: String,
     pub(crate) state: String,
+    /// The text that describes which changes it selected.
     pub(super) selection: String,
     /// The commit_ts up to which it read the binlogs.
     pub(super) planned_at: CommitTs,
@@ -18,6 +19,7 @@ pub(crate) struct PastUndo {
     pub(crate) changed_rows: u64,
     /// It skipped rows, or was interrupted.
     pub(super) has_rest: bool,
+    /// The command that reverts it.
     pub(crate) take_back: String,
 }
 

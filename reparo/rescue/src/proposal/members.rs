@@ -1,5 +1,6 @@
-//! Merges several incidents into one for a joint survey, and afterward distributes the mistakes
-//! among them.
+//! Merges several incidents into one for a joint *survey*, which decides which of the surrounding
+//! transactions are mistakes, and afterward distributes the mistakes among the incidents. The
+//! *members* of an incident are its transactions and DDLs.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,6 @@
-//! Reads a time window around an incident, and surveys its groups.
+//! Reads a time window around an incident, and *surveys* it: `binlog_txn_correlation` groups
+//! similar transactions, and labels each group as part of the mistake, as legitimate, or as a
+//! question for the user.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,6 @@
-//! The request of one command: the plans to activate or deactivate, and the user's answers.
+//! What one `reparo rescue` command was asked to do, which `preview` shows and `write` executes:
+//! the *plans* to activate or deactivate, each of which labels the changes of an incident as
+//! mistakes, and the user's *answers* about which groups of transactions belong to them.
 
 mod answers;
 mod grants;

@@ -1,4 +1,6 @@
-//! Counts targets by what happens to them, for the plan and for the verdict.
+//! Counts the rows of a rescue by what happens to them, for the preview and for the final report
+//! (the *verdict*). A row's *target* is its state without the mistakes. A *suspect* row may be
+//! incorrect even at its target.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,6 +54,7 @@ pub(crate) struct Tally {
     pub(crate) with_counters: u64,
     /// The plans that label a change of any of the rows as a mistake.
     pub(crate) shared: PlanSet,
+    /// The rows that are not restored, because they are blocked or could not be written.
     pub(crate) left: u64,
     /// The rows in `left` that no answer about a column would unblock.
     pub(crate) unanswerable: u64,
@@ -60,6 +63,7 @@ pub(crate) struct Tally {
     /// The rows in `left` that are also still in a side table.
     pub(crate) left_in_side_tables: u64,
     pub(crate) has_old_rows: bool,
+    /// The rows that need no write because a later change happened to restore them.
     pub(crate) reset_by_others: u64,
     /// The rows that need no write, and that a query can check.
     pub(crate) unwritten: u64,
@@ -67,6 +71,7 @@ pub(crate) struct Tally {
     following_parents: u64,
     /// The number of suspect rows that are not in `left`, keyed by their [`Target::suspicions`].
     pub(crate) suspects: BTreeMap<String, u64>,
+    /// The rows that exist only because a dropped table was reloaded, for example from a dump.
     pub(crate) only_loaded: u64,
     pub(crate) questions: ColumnQuestions,
     pub(crate) same_values: SameValues,

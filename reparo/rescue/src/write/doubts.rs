@@ -1,4 +1,5 @@
-//! Reports changes whose membership in an incident is uncertain.
+//! Reports the changes that may or may not belong to the rescued incident, including those made
+//! after it was listed. Despite its name, this module is unrelated to the drainer's suspect flags.
 
 use std::collections::BTreeSet;
 
@@ -12,9 +13,9 @@ use crate::list::Listing;
 use crate::verdict::saved_rows::SavedRows;
 
 impl Writer<'_> {
-    /// Saves the rows that a mistaken load of a dump inserted, and that the old table did not
-    /// contain. Such a row was either deleted after the dump was taken, or is an application insert
-    /// that looked like part of the load.
+    /// Saves the rows that a mistaken *load* (a dump replayed over a dropped table) inserted, and
+    /// that the old table did not contain. Such a row was either deleted after the dump was taken,
+    /// or is an application insert that looked like part of the load.
     pub(super) async fn save_loaded_rows(&mut self, targets: Targets, rows: u64) -> Result<()> {
         let mut loads = self.request.ddls().flat_map(|harmful| &harmful.load.records);
         let Some(first) = loads.next().filter(|_| rows > 0) else { return Ok(()) };

@@ -1,4 +1,6 @@
-//! Adds the unresolved issues of a request's groups to the verdict.
+//! Adds to a rescue's final report (its *verdict*) what remains uncertain about its *groups* of
+//! similar transactions: the unanswered questions, and the application transactions that may have
+//! been reverted along with a group.
 
 use binlog_anomaly::incidents::Effect;
 use binlog_cli::shell_word;
