@@ -1,4 +1,4 @@
-//! Counts the changes of a table, and computes a digest of them.
+//! Counts the changes of a table and hashes them, for the report of `reparo check`.
 
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Value};
 use binlog_runner::counts::RowCounts;
