@@ -1,4 +1,5 @@
-//! Compares names and values across tables.
+//! Helpers that match table names, and encode column values as comparable bytes, so that a rescue
+//! can match unique values, foreign keys and rows whose key has changed.
 
 use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::{Row, Table, TableRef, Value};

@@ -1,4 +1,6 @@
-//! The inputs other than the binlogs that determine the targets.
+//! The inputs other than the binlogs from which a rescue computes each row's *target*: its state
+//! without the mistakes. `binlog_rescue` fills them in. A *plan* labels the changes of one incident
+//! as mistakes, and all other changes are *kept*.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +25,8 @@ pub struct Inputs {
     pub own: PlanSet,
     /// The *settled* plans, whose history is incomplete. Their mistakes and writes count as kept.
     pub settled: Vec<Plan>,
-    /// The tables for which any command has started a DDL undo.
+    /// The tables for which any command has started a DDL undo, which copies their old rows into a
+    /// staging table.
     pub copies: Vec<CopiedTable>,
     /// The foreign keys that the database currently enforces.
     pub foreign_keys: Vec<ForeignKeyActions>,
@@ -73,6 +76,7 @@ impl Inputs {
         self.plans_where(|plan| plan.ddls.iter().any(is_named))
     }
 
+    /// Whether the labels of a plan apply, that is, whether it has not been reverted.
     pub(crate) fn counts(&self, plan: usize) -> bool {
         !self.plans[plan].is_reverted
     }

@@ -1,4 +1,5 @@
-//! Runs the steps from a history to its targets.
+//! Computes the *targets* that `binlog_rescue` previews and writes: the states that the rows would
+//! have without the mistakes. Runs `labels`, `replay` and `constraints` on a collected history.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use crate::{constraints, labels, replay};
 /// by these.
 #[derive(Debug)]
 pub struct Targets {
-    /// Table-level findings.
+    /// Table-level notes and warnings for the user.
     pub remarks: Remarks,
     labelled: LabelledChanges,
     decisions: Decisions,

@@ -1,5 +1,6 @@
-//! Detects *backfills*: kept transactions that copy one column into another. The detector sees
-//! every change, including those that the sieve drops.
+//! Detects *backfills*: transactions that copy one column into another, and are kept (not labeled
+//! as mistakes). `labels::derived` uses them to find columns that were filled from damaged values.
+//! The detector sees every change, including those that `relevance_filter` drops.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,12 +14,14 @@ const MAX_NUMBER_BYTES: usize = 80;
 /// changed it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Backfill {
+    /// Sequence numbers of transactions in the history, not timestamps.
     pub(crate) positions: Vec<u64>,
     /// If false, they may have set a constant that the other column happens to contain.
     pub(crate) has_several_values: bool,
 }
 
-/// All maps are keyed by layout, and then by column offsets.
+/// All maps are keyed by layout (the index of the table definition that the row images have), and
+/// then by column offsets.
 #[derive(Debug, Default)]
 pub(crate) struct Backfills {
     /// Keyed by the written column and the column it was copied from.

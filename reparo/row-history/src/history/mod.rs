@@ -1,8 +1,8 @@
 //! Collects the row changes and DDLs since the first mistake.
 //!
 //! Row images can only be compared once they are converted to their table's final columns, which
-//! are unknown until the whole history has been read. The changes that pass the `relevance_filter` are
-//! therefore buffered in the `spool`. Meanwhile, `lineage` tracks the tables across DDLs,
+//! are unknown until the whole history has been read. The changes that pass the `relevance_filter`
+//! are therefore buffered in the `spool`. Meanwhile, `lineage` tracks the tables across DDLs,
 //! `old_rows` collects the rows that DDLs removed, and `backfills` and `shifts` analyze whole
 //! transactions. `forecast` simulates what a DDL undo has yet to write.
 

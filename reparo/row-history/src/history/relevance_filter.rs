@@ -1,5 +1,6 @@
-//! Filters out the kept changes that cannot affect any target, so that a busy table does not fill
-//! the disk.
+//! Filters the changes that a rescue buffers, so that a busy table does not fill the disk. It drops
+//! the *kept* changes (those that are not mistakes) that cannot affect any *target* (the state that
+//! a row would have without the mistakes).
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};

@@ -1,8 +1,9 @@
-//! Detects kept transactions that *shift* primary keys, as `SET id = id + 1` does.
+//! Detects transactions that *shift* primary keys, as `SET id = id + 1` does, and that a rescue
+//! keeps. The replay then treats their updates as one row replacing another.
 //!
 //! Capture mode sees only the net change of each key, so a key that one row vacates and another
 //! takes appears as a plain update. Such a transaction is recognized by values that move from one
-//! key to another. The detector sees every change, including those that the sieve drops.
+//! key to another. The detector sees every change, including those that `relevance_filter` drops.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher as _, RandomState};
@@ -14,7 +15,8 @@ use crate::equality::other_values;
 
 #[derive(Debug, Default)]
 pub(crate) struct Shifts {
-    /// The layout and position of each shift.
+    /// Each shift, as the index of its table definition (its *layout*) and the sequence number of
+    /// its transaction in the history (its *position*).
     pub(crate) found: HashSet<(usize, u64)>,
     position: u64,
     /// By layout.

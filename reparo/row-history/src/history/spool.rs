@@ -1,4 +1,5 @@
-//! Buffers row changes in order, spilling to disk if necessary.
+//! Buffers the row changes that a rescue reads, in order, spilling to disk if necessary. `labels`
+//! reads them back once the whole history, and thus each table's final definition, is known.
 
 use binlog_catalog::{ChangeKind, Row};
 use binlog_error::{Error, damaged_temporary_file};
@@ -7,14 +8,15 @@ use binlog_net_changes::{MemoryLimits, Sorter};
 use binlog_types::{CommitTs, RecordId, StartTs};
 use bytes::Bytes;
 
-/// The author of a transaction, according to its marker row.
+/// The author of a transaction, according to its marker row: the row that reparo updates in its own
+/// transactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Author {
     #[default]
     Application,
     Undo,
     DdlUndo,
-    /// The index into [`History::runs`](super::History::runs).
+    /// A rescue. Holds the index into [`History::runs`](super::History::runs).
     Run(usize),
 }
 

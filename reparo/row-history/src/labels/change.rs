@@ -1,4 +1,5 @@
-//! A change of one row, with its role. The changes are sorted by row, and then by time.
+//! A change of one row, with its *role*: how the replay treats it when it computes the row's
+//! *target*, the state without the mistakes. The changes are sorted by row, and then by time.
 
 use binlog_catalog::Row;
 use binlog_error::{Error, damaged_temporary_file};
@@ -16,12 +17,13 @@ use crate::target::OldRow;
 /// What a change means for the target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Role {
+    /// Not a mistake, so it also applies to the target.
     #[default]
     Kept,
     /// Kept, and made by a plain undo.
     Repair,
     Mistake,
-    /// A mistake that loads rows into a table in place of its dropped rows.
+    /// A mistake that refills a dropped table, as when a dump is replayed. Unrelated to LOAD DATA.
     Load,
     /// The effect of a mistaken DDL on the row.
     Loss,
@@ -57,7 +59,9 @@ const ROLES: [Role; 11] = [
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Change {
+    /// The index of its table, which is tracked across DDLs.
     pub(crate) lineage: usize,
+    /// The sequence number of its transaction or DDL in the history.
     pub(crate) position: u64,
     pub(crate) record: RecordId,
     pub(crate) role: Role,

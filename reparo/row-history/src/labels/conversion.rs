@@ -1,5 +1,6 @@
-//! Converts an old row image to the current columns of its table, by applying the kept DDLs and
-//! skipping the mistaken ones.
+//! Converts an old row image to the current columns of its table, so that a rescue can compare
+//! images from before and after a DDL. It skips the DDLs that are mistakes, and applies all others
+//! (the *kept* DDLs).
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,6 @@
-//! Determines which deletes and inserts may be the two halves of an update, using the same rules as
-//! the undo.
+//! Determines which deletes and inserts may be the two halves of an update that changed a key,
+//! using the same rules as `reparo undo`. Such changes share a *link*, so that a rescue restores
+//! their rows together or not at all.
 
 use binlog_catalog::Table;
 use binlog_net_changes::KeyedChange;

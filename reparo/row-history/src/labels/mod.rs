@@ -43,7 +43,8 @@ use crate::target::OldRow;
 pub struct Remarks {
     /// What a partial rescue excludes, and how kept DDLs affect the rows.
     pub notes: BTreeSet<String>,
-    /// Reasons why rows may be incorrect even though they reach their targets.
+    /// Reasons why rows may be incorrect even though they reach their targets. Unrelated to the
+    /// drainer's suspect flags.
     pub doubts: BTreeSet<String>,
     /// The tables whose old rows are missing from the binlogs. Only the undo of their DDL can
     /// decide what happens to these rows.

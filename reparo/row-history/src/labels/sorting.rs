@@ -1,5 +1,6 @@
 //! Stores a change under the current keys of its rows, together with the effects of later DDLs on
-//! these rows.
+//! these rows, so that a rescue can replay each row's history in order. A *lineage* is one table
+//! with all its versions across DDLs.
 
 use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Row, Value, flag};

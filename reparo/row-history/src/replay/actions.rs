@@ -1,4 +1,6 @@
-//! Replays the referential actions of one child row against its target.
+//! Replays foreign key actions, such as ON UPDATE CASCADE, against the *target* of one child row:
+//! its state without a rescue's mistakes. A mistake can make an action miss a row that it should
+//! have changed, or change one that it should have missed.
 
 use binlog_catalog::{Row, Table};
 

@@ -1,4 +1,5 @@
-//! Counter arithmetic: applies the delta of a kept change to the target value.
+//! Counter arithmetic for `reparo rescue -counters`: applies the delta of a legitimate (*kept*)
+//! change to the value that the column would have without the mistakes (its *target*).
 
 use binlog_catalog::{ColumnType, Value, tp};
 use binlog_row_changes::fit::integer_of;

@@ -1,4 +1,6 @@
-//! Replays the history of one key.
+//! Replays the history of one key, to compute its *target*: the row that a rescue should leave
+//! under it. Mistakes are skipped, and all other (*kept*) changes are applied. A key may belong to
+//! several rows in succession.
 
 use binlog_catalog::Row;
 use binlog_row_changes::split_updates::Link;
@@ -20,6 +22,8 @@ pub(super) struct KeyedRow<'a> {
     removed: Option<(Row, Box<RowState>)>,
     plans: PlanSet,
     links: Vec<Link>,
+    /// A key update was split into a delete and an insert, and only some of these halves are
+    /// mistakes.
     is_torn: bool,
     /// A mistake may have reassigned this key to another row, as `SET id = id + 1` does.
     may_have_other_row: bool,

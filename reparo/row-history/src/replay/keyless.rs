@@ -1,4 +1,5 @@
-//! Replays a row of a keyless table. The table is a multiset, so the state is a number of copies.
+//! Replays a row of a keyless table, to compute how many identical rows (*copies*) the table would
+//! have without a rescue's mistakes. The table is a multiset, so the state is only a count.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
@@ -30,7 +31,8 @@ pub(super) struct Copies {
     doubtful: i64,
     /// The unwanted copies that a kept change has updated.
     moved: i64,
-    /// The number of loaded copies minus the number of copies in the old table.
+    /// The number of copies that a mistaken reload of the dropped table inserted, as from a dump,
+    /// minus the number of copies in the old table.
     only_loaded: i64,
     /// The copies that a DDL removed and that its undo has not moved back.
     copied: i64,
