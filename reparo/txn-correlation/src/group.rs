@@ -1,4 +1,6 @@
-//! A group of transactions in a plan, with its label and the evidence for it.
+//! A group of similar transactions in a rescue's plan, with its *label* (revert, keep or ask the
+//! user) and the evidence for it. A transaction's *shape* is the set of operations that it performs
+//! on each table, including the changed columns.
 
 use std::fmt;
 

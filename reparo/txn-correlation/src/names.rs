@@ -1,4 +1,5 @@
-//! Infers from a column's name whether it refers to a table.
+//! Infers from a column's name whether it refers to a table, so that a rescue can link the
+//! transactions of a mistake even where no foreign key is declared.
 
 /// The minimum length of an abbreviation, such as `repo` for `repository`.
 const MIN_ABBREVIATION: usize = 4;
