@@ -1,4 +1,5 @@
-//! Queries the database for rows that differ from their expected or desired state.
+//! Queries the database for rows that differ from the state that an undo expects before its write,
+//! or wants after it. A *group* is a batch of row changes in one table that share a statement.
 
 use binlog_error::Error;
 use binlog_error::undo::UndoError;

@@ -1,5 +1,6 @@
-//! Builds a plan from row changes that were computed elsewhere, by grouping them into units and
-//! ordering them.
+//! Builds an undo plan from the row changes that `reparo rescue` has computed, so that it can use
+//! the undo's writer. It orders the changes, and groups them into *units*: rows that are restored
+//! together or not at all.
 
 use binlog_error::Error;
 use binlog_net_changes::MemoryLimits;

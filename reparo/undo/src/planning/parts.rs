@@ -1,5 +1,6 @@
-//! Splits a schedule into parts that fit in memory, and each part into statements. With `-batch`,
-//! each part is a transaction.
+//! Splits the ordered steps of an undo (its *schedule*) into parts that fit in memory, and each
+//! part into statements, for the database writer and for the script. With `-batch`, each part is a
+//! transaction. A *unit* is a set of rows that are restored together or not at all.
 
 use std::ops::Range;
 

@@ -1,4 +1,5 @@
-//! The size of an undo.
+//! Counts the row changes and bytes of an undo's plan, and warns if they may exceed TiDB's limit
+//! for one transaction.
 
 use binlog_row_changes::guarded_change::{GuardedChange, Phase};
 use binlog_types::ByteSize;

@@ -1,5 +1,5 @@
-//! Reproduces the row order of the releases that predate units, so that their interrupted undos can
-//! resume.
+//! Reproduces the row order of the releases that predate *units* (sets of rows that are restored
+//! together or not at all), so that their interrupted undos can resume.
 //!
 //! Those releases link only the updates that need a unique value that another update frees. All
 //! such updates form a single unit.

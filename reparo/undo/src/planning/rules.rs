@@ -1,4 +1,6 @@
-//! The options that, together with a row's history, determine its action.
+//! The options that, together with a row's history, determine whether and how `reparo undo`
+//! restores it. A *unit* is a set of rows that are restored together or not at all, and the
+//! *digest* is the hash by which a resumed undo verifies that it has the same plan.
 
 use binlog_selection::request::undo_options::UndoOptions;
 
