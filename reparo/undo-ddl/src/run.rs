@@ -1,4 +1,5 @@
-//! The state that all steps of an undo share.
+//! The state that all steps of a DDL undo (`reparo undo -with-ddl`) share. A *side table* is the
+//! staging table that holds the old rows until they are restored.
 
 use std::collections::BTreeSet;
 
@@ -45,6 +46,7 @@ pub(crate) struct TableUndo {
     pub(super) before: TableRef,
     pub(super) damage: Damage,
     pub(super) lineage: Lineage,
+    /// Its progress, as stored in the journal table.
     pub(super) entry: Entry,
     /// What this run could not restore, apart from individual rows.
     pub(super) problems: Vec<String>,

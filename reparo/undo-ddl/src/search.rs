@@ -1,4 +1,4 @@
-//! Finds the DDL in the binlogs.
+//! Finds the DDL to undo, which `-txn` names, in the binlogs.
 
 use binlog_anomaly::damage::damaged_tables;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter};

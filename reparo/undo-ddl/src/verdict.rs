@@ -1,4 +1,5 @@
-//! Counts what is still in a side table, and accounts for each row that was copied into it.
+//! The last step of a DDL undo: reports for each table what was restored and what was not. It
+//! accounts for every row that was copied into the *side table*, which stages the old rows.
 
 use binlog_anomaly::damage::Damage;
 use binlog_error::Error;

@@ -1,4 +1,5 @@
-//! Writes in the application's time zone where a generated column or an index depends on it.
+//! Makes a DDL undo write restored rows in the application's time zone instead of UTC, where a
+//! generated column or an index depends on it.
 
 use binlog_error::Error;
 use binlog_error::undo_ddl::DdlUndoError;

@@ -1,4 +1,5 @@
-//! Determines whether the binlogs reach back to the creation of the tables.
+//! Determines whether the binlogs reach back to the creation of the tables. If so, a DDL undo can
+//! rebuild the removed rows from the binlogs alone, without a backup.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,6 @@
-//! Classifies how a transaction that committed during the DDL affects the old rows.
+//! Classifies how a transaction that committed while the DDL was running affects the *old rows*:
+//! the data that the DDL removed, and that its undo restores. TiDB runs a DDL job in several steps,
+//! so such a transaction may or may not have seen that data.
 
 use binlog_anomaly::damage::Damage;
 use binlog_catalog::meta::job_type;
@@ -18,6 +20,7 @@ const VERSIONS_WITHOUT_VALUES: i64 = 3;
 pub(super) enum Effect {
     /// It changed the old rows exactly as its images show.
     Certain,
+    /// It may have changed the old rows, but its images do not show that for certain.
     Possible,
     /// It did not affect the old rows.
     Unrelated,

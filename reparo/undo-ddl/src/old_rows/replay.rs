@@ -1,4 +1,5 @@
-//! Replays row changes into a side table.
+//! Applies the row changes that committed while a DDL was running to the *side table*, which stages
+//! a snapshot of the data that the DDL removed. The undo then restores these last writes too.
 
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Transaction, Value};
 use binlog_error::Error;
