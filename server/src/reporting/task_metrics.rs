@@ -1,4 +1,5 @@
-//! Lag and panic metrics for the background tasks: the watcher, the indexer and the saver.
+//! Lag and panic metrics for the pump's background tasks: the accident watcher, the indexer, and
+//! the saver of the data that DDLs remove.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

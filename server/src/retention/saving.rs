@@ -1,4 +1,5 @@
-//! Runs the [`Saver`] in the background and reports its status. Its failures never stop the pump.
+//! Runs the [`Saver`], which copies the data that DDLs remove from TiKV, in the background and
+//! reports its status. Its failures never stop the pump.
 
 use std::cell::Cell;
 use std::convert::Infallible;
