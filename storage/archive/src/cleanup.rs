@@ -1,4 +1,5 @@
-//! Determines which objects of an archive are obsolete.
+//! Determines which objects of a pump's archive are obsolete, so that the archiver can delete them
+//! from the bucket.
 
 use std::time::Duration;
 

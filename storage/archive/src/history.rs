@@ -1,4 +1,5 @@
-//! A store together with its archive.
+//! A pump's *history*: the records in its local store, together with the older ones in its archive
+//! in object storage, which are read as one log. Not to be confused with the schema history.
 
 use std::collections::BTreeMap;
 use std::path::Path;

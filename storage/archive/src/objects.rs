@@ -1,4 +1,4 @@
-//! The names of an archive's objects, of which there may be millions.
+//! The in-memory listing of an archive's objects in the bucket, of which there may be millions.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -1,4 +1,5 @@
-//! A consistent view of a history's contents and gaps.
+//! A consistent view of which records a pump's store and archive (its *history*) hold, and of their
+//! gaps. Scans and verification start from it. Unrelated to TiDB's snapshots.
 
 use std::sync::Arc;
 
