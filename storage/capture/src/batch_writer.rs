@@ -1,4 +1,5 @@
-//! Writes the batches of a capture into a store.
+//! Writes the records and schema objects that were captured from TiKV into a local store: a pump's,
+//! or the one that reparo uses for `-from tikv://`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

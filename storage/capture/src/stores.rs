@@ -1,4 +1,4 @@
-//! Checks that a cluster has stores whose change feed the capture can read.
+//! Checks that a cluster has TiKV stores whose change feed the capture can read.
 
 use binlog_cluster::PdClient;
 use binlog_proto::metapb::Store;
