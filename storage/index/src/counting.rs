@@ -1,4 +1,5 @@
-//! Counts changes from the index alone.
+//! Counts row changes from the index alone, so that a scan that needs only counts can skip the
+//! records. A *block* is a section of the pump's log for which the index stores such counts.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Decodes records with the schema history of the store.
+//! Decodes records inside the pump, with the schema history of its store. Used by the indexer, the
+//! accident watcher, and the saver of the data that DDLs remove.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;

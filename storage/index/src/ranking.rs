@@ -1,5 +1,6 @@
-//! Finds the blocks that may contain one of the largest or longest transactions, or the one with
-//! the most deleted rows. Its memory does not depend on the number of blocks.
+//! Finds the *blocks* (indexed sections of the log) that may contain one of the largest or longest
+//! transactions, or the one with the most deleted rows. A scan that otherwise only counts must read
+//! these blocks. Its memory does not depend on the number of blocks.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

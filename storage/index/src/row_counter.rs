@@ -1,4 +1,5 @@
-//! Counts the rows of a transaction by table, if possible without decoding them.
+//! Counts the rows of a transaction by table, if possible without decoding them, so that the
+//! accident watcher can cheaply detect loops of small transactions.
 
 use std::collections::{BTreeMap, HashMap};
 

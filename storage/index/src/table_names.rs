@@ -1,4 +1,5 @@
-//! Finds the names of a table in the schema history of a store.
+//! Resolves a table ID to its names in the schema history of a store, so that the pump can apply a
+//! table filter, or name a table, without decoding rows.
 
 use binlog_catalog::names::QualifiedName;
 use binlog_proto::store::{ObjectKind, SchemaObject};

@@ -1,4 +1,5 @@
-//! Looks for accidents in the newest records of a store.
+//! Looks for *accidents* in the newest records of a pump's store: DDLs that remove data, and
+//! unusually large deletes or updates. The pump exports them as a metric for alerts.
 //!
 //! The watcher reads right behind the watermark, and counts the rows of most transactions without
 //! decoding them.
