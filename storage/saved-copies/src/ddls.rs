@@ -37,6 +37,7 @@ pub(crate) struct Loss {
     pub(crate) tables: Vec<DamagedTable>,
 }
 
+/// Whether a DDL has removed data that the pump should save.
 pub(crate) enum Finding {
     /// The store does not have the DDL's job or tables, at least not yet.
     Unknown,

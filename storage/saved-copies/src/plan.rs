@@ -1,4 +1,5 @@
-//! Chooses the columns and the snapshot timestamp of a copy.
+//! Chooses the columns and the snapshot timestamp of a *saved copy*: the data that a DDL has
+//! removed, which the pump reads from TiKV before GC deletes it.
 
 use binlog_anomaly::damage::{Damage, DamagedTable, json_of};
 use binlog_anomaly::narrows;

@@ -1,5 +1,5 @@
-//! Drives each copy from the discovery of its DDL to a final state. Concurrent copies are
-//! interleaved page by page.
+//! Drives each *saved copy* (the data that a DDL has removed, which the pump reads from TiKV) from
+//! the discovery of its DDL to a final state. Concurrent copies are interleaved page by page.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
