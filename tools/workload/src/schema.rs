@@ -1,4 +1,5 @@
-//! Builds the DDL jobs of the bank, in TiDB's JSON.
+//! Builds the DDL jobs of the *bank*, the sample database that the workload writes to, in TiDB's
+//! JSON.
 
 use binlog_catalog::sql::backtick;
 use serde_json::{Value as Json, json};
