@@ -1,5 +1,7 @@
 //! One incident in the list that `reparo rescue` prints, as text or JSON, with the command that
 //! rescues it.
+//!
+//! An *incident* consists of the transactions and DDLs of one mistake, and a *rescue* undoes it.
 
 use std::fmt;
 
@@ -47,6 +49,8 @@ impl Entry {
         object
     }
 
+    /// Writes the entry as text. `is_ordinary` is true for the groups of other transactions that
+    /// are listed after the incidents, which may be normal workload.
     pub(super) fn write(
         &self,
         f: &mut fmt::Formatter<'_>,

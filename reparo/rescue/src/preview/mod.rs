@@ -3,6 +3,11 @@
 //! As in `terraform plan`, the `changes` come first, by table and with a total, followed by the
 //! notes and the open questions. The counts assume the proposed answers, because the command that
 //! the plan prints contains them.
+//!
+//! There are two kinds of question. One asks whether a *group* (transactions in one period that
+//! modify the same tables and columns in the same way) is part of the mistake. The other asks how
+//! to resolve a *conflict* with a later change. A row's *target* is the state that it would have
+//! without the mistake.
 
 mod changes;
 
@@ -49,6 +54,7 @@ pub struct Preview {
     pub summary: Vec<String>,
     /// The steps of the DDLs, the notes, and the conflicts.
     pub steps: Vec<String>,
+    /// The questions about groups. With `-v`, the settled groups precede them.
     groups: Vec<String>,
     changes: Changes,
     conflicts: Questions,

@@ -1,4 +1,9 @@
 //! Validates `-counters`, `-keep-newer` and `-new-ids`, and records the first two in a plan.
+//!
+//! An *answer* is the user's resolution for a column that changed again after the incident (the
+//! mistake to undo). `-counters` reverses the incident's delta and keeps later increments, and
+//! `-keep-newer` keeps the later value. `-new-ids` assigns new IDs to restored rows whose old IDs
+//! have been reused.
 
 use std::collections::BTreeSet;
 
@@ -71,6 +76,9 @@ pub(crate) fn may_give_new_ids(incidents: &[Incident], name: &str) -> bool {
 }
 
 /// Records the answers in `plan`. A revert also inherits the counters of its rescue.
+///
+/// `counted` is unrelated to counters: it holds the IDs of the plans that are not reverted. An
+/// answer does not apply to a value that an incident outside these plans has also damaged.
 pub(super) fn add(plan: &mut Plan, settings: &RescueSettings, counted: &BTreeSet<String>) {
     let mut counters = BTreeSet::from_iter(settings.counters.clone());
     if plan.is_reverted {
