@@ -44,6 +44,7 @@ impl ColumnLineage {
     }
 }
 
+/// A table's names, IDs and columns, tracked through the DDLs that follow the one to undo.
 #[derive(Clone, Debug)]
 pub(super) struct Lineage {
     /// The DDL to undo.

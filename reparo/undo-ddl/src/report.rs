@@ -34,7 +34,7 @@ pub struct DdlUndoReport {
 /// The rows that the undo would restore in one table, if none has a conflict.
 #[derive(Clone, Debug)]
 pub struct OldRowCount {
-    /// The present name of the table.
+    /// The current name of the table.
     pub table: binlog_catalog::names::QualifiedName,
     /// `None`: only the undo itself can count them.
     pub rows: Option<u64>,

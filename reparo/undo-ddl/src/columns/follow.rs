@@ -1,5 +1,9 @@
 //! Applies key events to the side table, so that each old value is stored under the current key of
 //! its row. The state lives in the side table, so memory use does not grow with the row count.
+//!
+//! The *side table* stages the old values of dropped or narrowed columns until `values` backfills
+//! them. A *key event* is what a later transaction did to the row with a given key, such as
+//! deleting it or changing its key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -195,6 +199,7 @@ struct KeyEventWriter {
     /// The keys whose rows an undo has restored.
     restored: BTreeSet<Key>,
     moved_rows: usize,
+    /// The keys of the rows in which a re-added column has a newer value, by old column ID.
     written: BTreeMap<i64, Vec<Key>>,
     count: usize,
 }

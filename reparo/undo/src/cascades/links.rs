@@ -89,7 +89,9 @@ impl Links {
         }
     }
 
-    /// Follows the foreign keys for which `has_acted` is true.
+    /// Finds the unselected changes that the selected ones caused, directly or transitively.
+    /// `has_acted` returns whether a foreign key's action may have fired in this transaction. Other
+    /// keys are not followed.
     pub(super) fn follow(mut self, has_acted: impl Fn(KeyNumber) -> bool) -> Reached {
         self.upward.sort_unstable_by_key(|link| link.reference);
         let mut reached = Reached::default();

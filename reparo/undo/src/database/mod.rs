@@ -6,9 +6,9 @@
 //! and skips the completed steps.
 //!
 //! `part_check` validates the rows beforehand. `part_writer` commits the transactions, in each of
-//! which `undo_table` saves the progress. `unit_writer` keeps units atomic, and `group_writer`
-//! executes and verifies their statements. `side_table` saves the rows of a unit that spans
-//! transactions.
+//! which `undo_table` saves the progress. `unit_writer` writes the *units* (sets of rows that are
+//! restored together or not at all), and `group_writer` executes and verifies their statements.
+//! `side_table` saves the rows of a unit that spans transactions.
 
 mod columns;
 mod differences;
