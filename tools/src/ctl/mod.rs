@@ -1,6 +1,8 @@
 //! `binlogctl`: lists nodes, pauses them or takes them offline, lets a drainer skip a transaction,
 //! edits the registry, writes a savepoint, encrypts a password, suspends GC for a recovery, shows
-//! who changed the cluster, and checks its health.
+//! who changed the cluster, and checks its health. It also asks a drainer to copy or compare
+//! tables, to stop flagging a table as possibly inconsistent with the upstream (`trust`), or to
+//! find a transaction's position in its MySQL binlog (`locate`).
 //!
 //! `config` parses the command line, and [`run`] dispatches to the command's module. `nodes` sends
 //! the HTTP requests to pumps and drainers. `actions` wraps each command that changes the cluster,
