@@ -99,7 +99,7 @@ impl Server {
     }
 
     /// As [`Server::latest`]. But clients need definitions to read a halted binlog, even after GC
-    /// has passed its end. They then get the present definitions, and no rows.
+    /// has passed its end. They then get the current definitions, and no rows.
     pub(super) async fn latest_with_definitions(&self) -> Result<Arc<Moment>, Failure> {
         let latest = self.latest().await?;
         match self.hold_gc(&latest).await {
@@ -118,7 +118,8 @@ impl Server {
         })
     }
 
-    /// Returns the last moment that the files have. `reason` says why the present is of no use.
+    /// Returns the last timestamp in the binlog files. `reason` says why the current time cannot be
+    /// used.
     pub(super) fn end_of_files(&self, reason: String) -> Result<Arc<Moment>, Failure> {
         let Some(point) = self.context.files.tail.borrow().moment.clone() else {
             return Err(Failure::Transient(reason));

@@ -26,6 +26,7 @@ const MAX_RECORD_BYTES: u64 = MAX_PAYLOAD - Binlog::CONTINUED.len() as u64;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Start {
     pub(crate) cluster: ClusterId,
+    /// Whether the upstream compares strings bytewise, regardless of their collation.
     pub(crate) compares_bytes: bool,
     pub(crate) checkpoint: Option<Checkpoint>,
     /// Where the stream begins without a checkpoint. `None`: at the first checkpoint.
@@ -49,6 +50,7 @@ pub(crate) enum Ready {
 pub(crate) struct Writer {
     options: WriterOptions,
     encoder: Encoder,
+    /// The contents of `relay.checkpoint`: the checkpoints for which the log is complete.
     coverage: Coverage,
     file: RecordFile,
     path: PathBuf,

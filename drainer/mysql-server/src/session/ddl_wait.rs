@@ -33,7 +33,7 @@ pub(super) enum Concern<'a> {
 }
 
 impl Concern<'_> {
-    /// Says which DDL makes `moment` unfit, if one does.
+    /// Describes the DDL that prevents reading these tables at `moment`, if there is one.
     pub(super) async fn obstacle(
         self,
         server: &Server,

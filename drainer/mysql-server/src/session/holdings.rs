@@ -7,6 +7,8 @@
 //! 3. for table reads, the timestamp whose binlog position the client was [`Told`];
 //! 4. the timestamp of another session's lock;
 //! 5. the current time.
+//!
+//! A `Moment` is such a snapshot timestamp. A *hold* keeps TiKV's GC from passing it.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -28,19 +30,19 @@ use crate::server::Server;
 use crate::tidb::Tidb;
 use crate::wire::CommandError;
 
-/// How long a position that was told without a lock waits for its first read.
+/// How long a position that was reported without a lock stays valid for the first read.
 const TOLD_LASTS: Duration = Duration::from_secs(60);
-/// How long a client waits for the present, where it may get an older answer with a warning.
+/// How long to wait for the binlog files to catch up, if a stale result with a warning is allowed.
 const STALE_AFTER: Duration = Duration::from_secs(5);
 
-/// A moment whose position the client has learnt in a transaction, before reading any rows.
+/// A timestamp whose binlog position the client received in a transaction, before reading any rows.
 ///
 /// Unlike in MySQL, it outlasts COMMIT while autocommit is off, because Debezium 3.0 commits
 /// between its position and its reads. The first read of rows makes it an ordinary snapshot.
 enum Told {
     /// The client relies on it.
     UnderLock(Arc<Moment>),
-    /// MySQL promises nothing here, and most such clients never read. So it lapses.
+    /// MySQL promises nothing here, and most such clients never read. So it expires.
     WithoutLock(Expiring<Arc<Moment>>),
 }
 
@@ -52,7 +54,7 @@ pub(super) enum Access {
     Rows,
 }
 
-/// Shows operators the oldest moment of a client, until it is dropped.
+/// A guard that reports a client's GC hold and read lock to operators until it is dropped.
 struct Shown(Arc<Client>);
 
 impl Drop for Shown {
@@ -124,6 +126,8 @@ impl<'a> Holdings<'a> {
         Ok(self.server.catalog(&moment).await?)
     }
 
+    /// Returns a snapshot timestamp at which no DDL interferes with the tables in `concern`. Waits
+    /// for such a DDL, or fails if a transaction or lock has already fixed the timestamp.
     async fn fit_moment<'c>(
         &mut self,
         access: Access,
@@ -173,8 +177,8 @@ impl<'a> Holdings<'a> {
         Ok(point)
     }
 
-    /// Gives the files some time to reach the present, before a statement lists them. It only
-    /// warns if they do not, because clients list them to connect.
+    /// Waits briefly for the binlog files to catch up before a statement lists them. It only warns
+    /// if they do not, because clients list them to connect.
     pub(super) async fn await_files(&mut self) {
         let server = self.server;
         let reach = async {
@@ -186,7 +190,7 @@ impl<'a> Holdings<'a> {
         self.warning = failure.map(|failure| failure.to_string());
     }
 
-    /// Returns a new moment that the files have reached.
+    /// Returns a new snapshot timestamp that the binlog files have reached.
     async fn reached_moment(&mut self) -> Result<Arc<Moment>, CommandError> {
         let server = self.server;
         let moment = self.shared_moment(Access::Rows).await?;
