@@ -10,13 +10,15 @@ use crate::format::location::{MarkerLocation, PrewriteLocation};
 pub struct PrewriteInfo {
     pub schema_version: SchemaVersion,
     pub ddl: bool,
-    /// Whether the prewrite has a primary key.
+    /// Whether the prewrite includes the transaction's primary key in two-phase commit, which is
+    /// needed to query its outcome in TiKV.
     pub has_key: bool,
     pub location: PrewriteLocation,
     pub payload_len: u64,
     /// The CRC-32 of the first fragment of the payload.
     pub checksum: u32,
-    /// The payload, if it is in a bundle and the cache has room. Otherwise the store reads it back.
+    /// The payload, if it is in a *bundle* (stored together with other small prewrites) and the
+    /// cache has room. Otherwise the store reads it back.
     pub cached_payload: Option<Bytes>,
 }
 
@@ -54,6 +56,7 @@ pub enum RecordKind {
     Transaction(PrewriteInfo),
     /// A commit without its prewrite. Readers learn that a record is missing there.
     MissingPrewrite,
+    /// A heartbeat that tells readers how far the pump has advanced.
     Fake,
 }
 
@@ -63,6 +66,7 @@ pub struct FinishedRecord {
     pub commit_ts: CommitTs,
     pub start_ts: StartTs,
     pub extra: ShortExtra,
+    /// Where the commit marker, which holds the commit_ts, is stored.
     pub marker_location: MarkerLocation,
     pub kind: RecordKind,
 }
