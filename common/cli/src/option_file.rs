@@ -89,7 +89,7 @@ impl Reader {
         Ok(())
     }
 
-    /// `is_for_client` is about the present group, and `None` before the first.
+    /// `is_for_client` is about the current group, and `None` before the first.
     fn line(
         &mut self,
         line: &str,

@@ -112,7 +112,7 @@ pub struct SchemaFollower<K> {
     has_snapshot: bool,
     /// The versions that need a reload, because the follower does not understand their diffs.
     unknown_versions: BTreeSet<SchemaVersion>,
-    /// Whether the stored history still has to be compared with the present schema.
+    /// Whether the stored history still has to be compared with the current schema.
     needs_reload: bool,
 }
 

@@ -22,7 +22,7 @@ pub fn name(prefix: &str, table: &str, at: CommitTs) -> String {
     format!("{prefix}_{at}_{label}")
 }
 
-/// A new name for a copy of `table`. It has the present time: with the time of an old DDL, the copy
+/// A new name for a copy of `table`. It has the current time: with the time of an old DDL, the copy
 /// could expire at once.
 pub(crate) fn name_of_copy(table: &str) -> String {
     static COPIES: AtomicU64 = AtomicU64::new(0);

@@ -106,9 +106,9 @@ impl Disk {
 
     /// Leaves what a power failure may leave, and ends all faults. The process must have ended.
     ///
-    /// - A directory has the names of its last sync, or the present ones.
-    /// - A file has the length of its last sync, the present one, or one in between.
-    /// - Each sector of 512 bytes has the bytes of the last sync, or the present ones. A new sector
+    /// - A directory has the names of its last sync, or the current ones.
+    /// - A file has the length of its last sync, the current one, or one in between.
+    /// - Each sector of 512 bytes has the bytes of the last sync, or the current ones. A new sector
     ///   may have zeros.
     pub fn lose_power(&self, random: &mut impl RngExt) {
         self.replace(|limit| random.random_range(0..=limit));

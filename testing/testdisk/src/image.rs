@@ -10,7 +10,7 @@ pub(crate) fn inode(path: &Path) -> String {
     path.metadata().unwrap().ino().to_string()
 }
 
-/// The present entries of a directory, as `syncs.c` writes them.
+/// The current entries of a directory, as `syncs.c` writes them.
 fn names(dir: &Path) -> String {
     let mut paths: Vec<PathBuf> =
         dir.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();

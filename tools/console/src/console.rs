@@ -43,7 +43,7 @@ impl Console {
         Console { settings, masks, clock, queries: Arc::new(Semaphore::new(MAX_QUERIES)) }
     }
 
-    /// The present time.
+    /// The current time.
     pub(crate) fn now(&self) -> Ts {
         Ts::compose(self.clock.unix_millis(), 0)
     }

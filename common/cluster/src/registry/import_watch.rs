@@ -45,7 +45,7 @@ struct Keys {
     reported: i64,
     /// The revision of the last listing.
     listed: i64,
-    /// When etcd confirmed the present watch.
+    /// When etcd confirmed the current watch.
     watched_since: Option<Instant>,
 }
 

@@ -8,7 +8,7 @@ use super::{FollowError, SchemaFollower, SchemaSnapshot, SchemaStorage};
 
 impl<K: SchemaStorage> SchemaFollower<K> {
     /// Reloads the schema as of each version up to `through` whose diff the follower does not
-    /// understand. If TiKV's GC has passed such a version, the present schema is reloaded instead.
+    /// understand. If TiKV's GC has passed such a version, the current schema is reloaded instead.
     pub(super) async fn reload_unknown_versions(
         &mut self,
         through: SchemaVersion,

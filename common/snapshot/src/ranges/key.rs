@@ -1,4 +1,4 @@
-//! Writes the conditions that select a range of a key, or a list of its values.
+//! Generates the SQL conditions that select a range of a key, or a list of its values.
 
 use std::collections::BTreeMap;
 
@@ -87,7 +87,7 @@ impl Key {
         self.columns.iter().map(expression).collect()
     }
 
-    /// Reads a key from these places of `row`. `None`: it has a NULL.
+    /// Reads a key from the column offsets `places` of `row`. Returns `None` if it contains a NULL.
     pub(super) fn bound(&self, row: &RawRow, places: impl Iterator<Item = usize>) -> Option<Bound> {
         let values = self.columns.iter().zip(places);
         let values = values.map(|(column, place)| stored_value(row, place, column));

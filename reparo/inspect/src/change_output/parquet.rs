@@ -1,4 +1,4 @@
-//! `-format parquet`.
+//! `-format parquet`: writes masked row changes to Parquet files, and omits DDLs.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
@@ -16,6 +16,7 @@ struct ParquetOutput {
     mask: EventMask,
 }
 
+/// Opens the output at `place`, which is a directory or the URL of a bucket.
 pub(super) fn open(
     place: &Path,
     rows: Rows,

@@ -1,4 +1,4 @@
-//! The settings of `reparo drill`.
+//! The settings of `reparo drill`, which rehearses a restore in a scratch database.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -102,7 +102,7 @@ impl Engine {
         self.commit_rows(&std::mem::take(&mut session.names))
     }
 
-    /// Makes the present rows of a table visible to snapshots from `now` on, without a binlog.
+    /// Makes the current rows of a table visible to snapshots from `now` on, without a binlog.
     pub(super) fn commit_unlogged(&mut self, database: &str, table: &str, now: Ts) -> Result<()> {
         let name = quoted(database, table);
         let table = self.tables.get_mut(&name).context("no such table")?;
@@ -155,7 +155,7 @@ impl Engine {
         self.commit_rows(&names)
     }
 
-    /// The keys and values that TiKV would have for the present rows of a table.
+    /// The keys and values that TiKV would have for the current rows of a table.
     pub(super) fn stored_rows(
         &self,
         database: &str,
@@ -266,7 +266,7 @@ impl Engine {
         Ok(removed.definition)
     }
 
-    /// Copies the present state of a table, for the snapshots from the next commit on.
+    /// Copies the current state of a table, for the snapshots from the next commit on.
     fn freeze(&mut self, name: &str) -> Result<()> {
         self.frozen_copies += 1;
         let copy = format!("{FROZEN}.version_{}", self.frozen_copies);

@@ -177,7 +177,7 @@ impl StandIn {
         self.engine.lock().commit_outside_tables_and_writes()
     }
 
-    /// Puts the present rows of a table into TiKV, which otherwise has only the schema. Returns
+    /// Puts the current rows of a table into TiKV, which otherwise has only the schema. Returns
     /// their keys, in order.
     ///
     /// # Errors
@@ -196,7 +196,7 @@ impl StandIn {
         self.engine.lock().tidb.committed()
     }
 
-    /// Creates a view. A query of it reads the present rows, at any snapshot.
+    /// Creates a view. A query of it reads the current rows, at any snapshot.
     ///
     /// # Errors
     /// When the statement fails.
@@ -214,7 +214,7 @@ impl StandIn {
         connection.lines(query)
     }
 
-    /// A client that reads the present rows. Its writes are in no binlog and no snapshot, until
+    /// A client that reads the current rows. Its writes are in no binlog and no snapshot, until
     /// [`StandIn::commit_outside_writes`].
     pub fn client(&self) -> SqlClient {
         *self.server

@@ -45,7 +45,7 @@ struct Transaction {
     /// The keys that the current phase has not reached. The primary key comes first.
     todo: Vec<Key>,
     commit_ts: u64,
-    /// The number of the present flush, if it is pipelined.
+    /// The number of the current flush, if it is pipelined.
     generation: u64,
     /// Its TiDB has died. Others may finish it after this time.
     abandoned: Option<Duration>,
