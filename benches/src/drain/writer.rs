@@ -1,4 +1,7 @@
 //! A simulated application that updates the stock of random products, and measures its latency.
+//!
+//! The undo benchmark runs it concurrently with reparo, to show how much an undo slows down the
+//! application on the same database.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,5 +1,8 @@
 //! Reads the binlogs that a rescue's plans need, and has `binlog_row_history` compute each row's
 //! *target*: its state without the changes that the plans label as mistakes.
+//!
+//! A plan is *own* if the current command executes it. It is *settled* if it is unrelated to the
+//! own plans, or if its history is incomplete: its mistakes and writes then count as kept changes.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! The settings of `reparo window`.
+//! The settings of `reparo window`, which shows the recovery window: the points in time that can be
+//! restored from the full backups and the binlogs.
 
 use std::path::PathBuf;
 

@@ -77,8 +77,8 @@ impl Committer {
             must_sync,
         } = builder.finish();
         if has_commits_ahead {
-            // Call this before the sync, so that the pump fetches the next timestamp during the
-            // sync.
+            // The batch has commits above the oracle's last known timestamp. Report them before the
+            // sync, so that the pump fetches the next timestamp during the sync.
             self.shared.ahead_callbacks.call_all(max_commit_ts);
         }
         self.shared.counters.duplicate_writes.add(duplicates);

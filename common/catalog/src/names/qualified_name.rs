@@ -44,7 +44,8 @@ impl QualifiedName {
         QualifiedName { database: self.database.folded(), table: self.table.folded() }
     }
 
-    /// Whether a suspect-table flag applies to this table, by name or by wildcard.
+    /// Whether the suspect flag `doubt`, which marks tables that may be inconsistent with the
+    /// upstream, applies to this table by name or by wildcard.
     pub fn is_affected_by(&self, doubt: &Doubt) -> bool {
         let fits = |doubted: &str, own: &str| doubted == Doubt::ANY || doubted.is_same_name(own);
         fits(&doubt.table, &self.table) && fits(&doubt.database, &self.database)

@@ -1,4 +1,4 @@
-//! The requests for a pump's saved copies.
+//! The requests for a pump's *saved copies*: the data that DDLs have removed, copied from TiKV.
 
 use binlog_proto::saved::saved_copies_client::SavedCopiesClient;
 use binlog_proto::saved::{ListRequest, ListResponse, Page, PageRequest, SavedCopy};

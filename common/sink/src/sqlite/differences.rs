@@ -1,5 +1,5 @@
 //! Reads how the tables of a SQLite file differ from the upstream tables: user-added columns and
-//! unique indexes, and the definitions of user-created tables.
+//! unique indexes (`own_indexes`), and the definitions of user-created tables.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;

@@ -1,5 +1,7 @@
 //! Carries the user's indexes and triggers over to a table that an ALTER TABLE has rebuilt, and
 //! finds the columns and constraints that cannot be carried over.
+//!
+//! In this file, *own* means created downstream by the user, not by the sink.
 
 use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::tokens;

@@ -1,6 +1,9 @@
 //! Reconstructs plans for the rescues run by release 0.3.0. That release described each run in a
 //! sentence, and listed its transactions as *claims* among the saved rows.
 //! `testdata/formats/rescue-1*` contains frozen examples. No other module reads these formats.
+//!
+//! A *rescue* repairs the rows of an *incident*: the transactions and DDLs of one mistake. Its
+//! *plan* records which changes count as the mistake, and a *run* is one execution of a plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! The service `SavedCopies`.
+//! The gRPC service `SavedCopies`, through which reparo lists and reads *saved copies*: the data
+//! that a DDL has removed, which the pump has copied from TiKV so that the DDL can be undone.
 
 use binlog_proto::saved::saved_copies_server::SavedCopies;
 use binlog_proto::saved::{ListRequest, ListResponse, Page, PageRequest, SavedCopy};

@@ -1,4 +1,5 @@
-//! `GET /saved` lists the saved copies, and `DELETE /saved/{commit_ts}` removes one.
+//! `GET /saved` lists the saved copies, and `DELETE /saved/{commit_ts}` removes one. A *saved copy*
+//! holds the data that a DDL has removed.
 
 use axum::extract::{Path, State};
 use axum::http::StatusCode;

@@ -1,4 +1,9 @@
-//! The list entries of quarantined and left-behind tables.
+//! The suspect flags (`Doubt`) of quarantined and left-behind tables, together called *refusals*.
+//!
+//! A table is *quarantined* (`SetAside`) if the downstream has rejected one of its changes. It
+//! receives no changes until it is copied again. A table is *left behind* if the downstream may
+//! still have a stale copy under a name that is no longer replicated. A replicated table that later
+//! takes this name is quarantined.
 //!
 //! These entries decide whether the next row for a table name is written, so they are updated as
 //! soon as a DDL has run. Other entries are updated only once all earlier events are durable.

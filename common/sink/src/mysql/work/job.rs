@@ -23,7 +23,8 @@ pub(crate) enum Job {
     Rows(RowStatement),
     /// Applies changes of a table one by one, in their order.
     SingleRows(Vec<SingleRowStatement>),
-    /// Changes rows of keyless tables, or of all tables if source transactions are kept whole.
+    /// Changes rows of keyless tables, or of all tables if upstream transactions are kept whole.
+    /// Saves the row progress in the same transaction, so that no change is applied twice.
     ProgressTransaction(ProgressTransaction),
     /// A step of a whole transaction that arrives in chunks.
     Large(LargeStep),

@@ -3,6 +3,9 @@
 //!
 //! A pump that has all tables sends these rows anyway. If the tables are split across pumps, the
 //! reader must request them explicitly and wait for the pumps that capture them.
+//!
+//! A *replica* is one pump in capture mode, or its store. It is *unread* if it does not respond or
+//! the user has omitted it.
 
 use binlog_catalog::TableFilter;
 use binlog_catalog::cascades::{Cascade, cascades_in, related_tables};
@@ -54,7 +57,8 @@ impl Pumps {
         Ok(Some(RelatedTables { filter, later_names }))
     }
 
-    /// Makes the end of the source depend on the pumps of the related tables, too.
+    /// Adds the related tables to those whose pumps must reach the end of a range. This call does
+    /// not wait for the pumps.
     pub(crate) async fn await_related(
         &mut self,
         selected: &TableFilter,
