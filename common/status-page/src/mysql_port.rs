@@ -15,7 +15,7 @@ pub struct MysqlPortReport {
     pub refusals: u64,
 }
 
-/// One connection to the port.
+/// One connection to the MySQL port.
 #[derive(Clone, Debug, Serialize)]
 pub struct ClientReport {
     /// Its connection ID, as used by KILL.

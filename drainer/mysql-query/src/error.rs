@@ -31,7 +31,7 @@ impl SqlError {
         Self::new(1235, format!("the drainer does not support {what}"))
     }
 
-    /// 1290: the statement would write, and the port is read-only.
+    /// 1290: the statement would write, and the MySQL port is read-only.
     pub fn read_only() -> Self {
         Self::new(1290, "the drainer is read-only, so it cannot execute this statement")
     }

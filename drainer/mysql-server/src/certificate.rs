@@ -1,5 +1,5 @@
-//! The auto-generated certificate with which the port offers TLS when none is configured, as MySQL
-//! does.
+//! The auto-generated certificate with which the MySQL port offers TLS when none is configured, as
+//! MySQL does.
 
 use std::path::Path;
 

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use crate::clients::Clients;
 
-/// The configuration of the port.
+/// The configuration of the MySQL port.
 #[derive(Clone)]
 pub struct PortSettings {
     /// The address to listen on.

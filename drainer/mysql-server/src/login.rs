@@ -39,7 +39,7 @@ const BASIC_CAPABILITIES: u32 = 0x6_a007;
 
 type Salt = [u8; 20];
 
-/// Whether the port has TLS.
+/// Whether the MySQL port has TLS.
 pub(super) enum Tls {
     Off,
     Offered(Handshake),

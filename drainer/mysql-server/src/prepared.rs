@@ -1,4 +1,4 @@
-//! The prepared statements of one connection, and their parameters:
+//! The prepared statements of one connection to the drainer's MySQL port, and their parameters:
 //! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_command_phase_ps.html>.
 
 use std::collections::BTreeMap;

@@ -145,7 +145,7 @@ pub(super) fn kill(server: &Server, id: u64, only_query: bool) -> Result<(), Sql
     Ok(())
 }
 
-/// Answers COM_STATISTICS. The port has neither a slow log nor a cache of open tables.
+/// Answers COM_STATISTICS. The MySQL port has neither a slow log nor a cache of open tables.
 pub(super) fn statistics(server: &Server) -> String {
     let clients = &server.context.clients;
     let uptime = clients.uptime().as_secs();

@@ -15,7 +15,7 @@ pub(super) fn call(name: &str, args: Vec<Expr>) -> Expr {
 }
 
 impl Reader<'_> {
-    /// Reads what is between the parentheses behind `name`, which is in lower case.
+    /// Reads what is between the parentheses after `name`, which is in lower case.
     pub(super) fn arguments_of(&mut self, name: &str) -> SqlResult<Expr> {
         if let Some(name) = AGGREGATES.into_iter().find(|known| *known == name) {
             return self.aggregate(name);
@@ -187,7 +187,7 @@ impl Reader<'_> {
         })
     }
 
-    /// Reads what follows `CHAR(length)`. BINARY may stand before or behind the character set.
+    /// Reads what follows `CHAR(length)`. BINARY may come before or after the character set.
     fn char_type(&mut self, length: Option<u32>) -> SqlResult<CastType> {
         let begins_with_binary = self.take("binary");
         let mut to = if self.take_any(&["character set", "char set", "charset"]) {

@@ -105,7 +105,7 @@ impl MySql {
             Kind::Symbol(",") => Token::Comma,
             Kind::Symbol(".") => Token::Period,
             Kind::Symbol("*") => Token::Mul,
-            // sqlparser drops the keyword NULL behind REGEXP.
+            // sqlparser drops the keyword NULL after REGEXP.
             Kind::Word(_) if follows("regexp rlike") => OPAQUE,
             _ if is_any("straight_join") && !follows("select") && !follows(words::MODIFIERS) => {
                 Token::make_keyword("join")
@@ -158,7 +158,7 @@ impl MySql {
         })
     }
 
-    /// Returns the index behind the operand that begins at `at`, if one does.
+    /// Returns the index after the operand that begins at `at`, if one does.
     fn operand_end(&self, at: usize) -> Option<usize> {
         let tokens = &self.tokens;
         let with_arguments = |end| if tokens.is(end, "(") { tokens.behind(end) } else { end };

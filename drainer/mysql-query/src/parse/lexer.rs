@@ -7,7 +7,7 @@ use crate::charset::Charset;
 use crate::error::{SqlError, SqlResult};
 use crate::tree::{Literal, Scope, Variable};
 
-/// The version that the port announces. `/*!80041 ... */` is a comment.
+/// The version that the MySQL port announces. `/*!80041 ... */` is a comment.
 pub(super) const VERSION: u32 = 80040;
 
 /// Each symbol comes before the shorter symbols with which it begins.

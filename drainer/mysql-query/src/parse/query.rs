@@ -66,7 +66,7 @@ impl Reader<'_> {
         Ok(Box::new(query))
     }
 
-    /// Makes each CTE visible only behind its own query. Inside, its name means what it did before.
+    /// Makes each CTE visible only after its own query. Inside, its name means what it did before.
     fn convert_with(&mut self, with: Option<&ast::With>) -> SqlResult<Vec<Cte>> {
         let list = match with {
             None => return Ok(Vec::new()),
@@ -188,7 +188,7 @@ impl Reader<'_> {
         })
     }
 
-    /// `at` is the token behind SELECT.
+    /// `at` is the token after SELECT.
     fn convert_items(&mut self, list: &[ast::SelectItem], mut at: usize) -> SqlResult<Vec<Item>> {
         const ENDS: &str = ", ) from where group having order limit union";
         while self.tokens.is_any(at, words::MODIFIERS) {

@@ -21,7 +21,7 @@ pub(super) enum Kind {
     /// `?`, counted from 0.
     Parameter(usize),
     Symbol(&'static str),
-    /// What is found behind the last token.
+    /// What is found after the last token.
     End,
 }
 
@@ -80,7 +80,7 @@ impl Tokens {
         }
     }
 
-    /// Returns the index behind a token, or for `(`, behind its `)`.
+    /// Returns the index after a token, or for `(`, after its `)`.
     pub(super) fn behind(&self, at: usize) -> usize {
         self.list.get(at).and_then(|token| token.closer).unwrap_or(at) + 1
     }

@@ -1,4 +1,5 @@
-//! The rows of the system tables that describe the server and its databases.
+//! The rows of the system tables that describe the server and its databases, as the drainer's MySQL
+//! port emulates them.
 
 use super::tables::{Database, Schema};
 use crate::charset::{Charset, Collation};
@@ -44,7 +45,7 @@ pub(super) fn server_rows(table: &str, schema: &Schema, variables: &Variables) -
         "KEYWORDS" => keywords().map(|keyword| row![keyword.word, keyword.is_reserved]).collect(),
         "global_variables" => variable_rows(Scope::Global),
         "session_variables" => variable_rows(Scope::Session),
-        // The port has no views, triggers, routines, plugins and the like.
+        // The MySQL port has no views, triggers, routines, plugins and the like.
         _ => Vec::new(),
     }
 }

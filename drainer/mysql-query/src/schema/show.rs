@@ -137,7 +137,7 @@ fn with_heading(show: &Show, mut relation: Relation, heading: &str) -> Relation 
     relation
 }
 
-/// The port keeps no tables open.
+/// The MySQL port keeps no tables open.
 fn open_tables() -> Relation {
     let name = Type::varchar(64, collation::UTF8MB3_GENERAL_CI).with(flag::NOT_NULL);
     let count = |digits| Type::new(tp::LONGLONG, digits).with(flag::NOT_NULL);

@@ -1,4 +1,4 @@
-//! The definitions of the port's system tables. `system_tables.txt` lists them.
+//! The definitions of the MySQL port's system tables. `system_tables.txt` lists them.
 
 use std::sync::{Arc, LazyLock};
 
@@ -16,7 +16,7 @@ pub(super) static SYSTEM_TABLES: LazyLock<Vec<TableRef>> = LazyLock::new(|| {
     paragraphs.map(|text| parse_table(text).expect("system_tables.txt is well-formed")).collect()
 });
 
-/// Whether the tables of this database are served by the port itself rather than by TiDB.
+/// Whether the tables of this database are served by the MySQL port itself rather than by TiDB.
 pub fn is_system_database(name: &str) -> bool {
     [INFORMATION_SCHEMA, PERFORMANCE_SCHEMA].iter().any(|own| own.eq_ignore_ascii_case(name))
 }

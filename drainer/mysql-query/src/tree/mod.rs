@@ -1,4 +1,4 @@
-//! The syntax tree of the statements that the port supports.
+//! The syntax tree of the statements that the MySQL port supports.
 //!
 //! The tree is closed: it has no node for a write, a file, a locking read or a piece of unparsed
 //! text. Names are as the client wrote them, without quotes, unless a field says "in lower case".

@@ -1,4 +1,4 @@
-//! The system variables that the port supports. `system.txt` lists them.
+//! The system variables that the MySQL port supports. `system.txt` lists them.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -16,7 +16,7 @@ pub(super) static KNOWN: LazyLock<BTreeMap<&str, Known>> =
 pub(super) enum Access {
     /// Nothing, as in MySQL.
     ReadOnly,
-    /// MySQL has other values, but the port has only one.
+    /// MySQL has other values, but the MySQL port has only one.
     Fixed,
     Free,
 }

@@ -219,7 +219,7 @@ impl Variables {
     }
 }
 
-/// The settings that the port obeys.
+/// The settings that the MySQL port obeys.
 impl Variables {
     fn text(&self, name: &str) -> &str {
         match self.value(&KNOWN[name], Scope::Session) {

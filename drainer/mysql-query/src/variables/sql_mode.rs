@@ -2,7 +2,7 @@
 
 use crate::error::{SqlError, SqlResult};
 
-/// The modes that the port has, and their bits.
+/// The modes that the MySQL port has, and their bits.
 const MODES: [(&str, u8); 19] = [
     ("REAL_AS_FLOAT", 0),
     ("PIPES_AS_CONCAT", 1),
@@ -24,7 +24,7 @@ const MODES: [(&str, u8); 19] = [
     ("HIGH_NOT_PRECEDENCE", 29),
     ("NO_ENGINE_SUBSTITUTION", 30),
 ];
-/// These would change results, and the port lacks them.
+/// These would change results, and the MySQL port lacks them.
 const UNSUPPORTED: [(&str, u8); 2] =
     [("PAD_CHAR_TO_FULL_LENGTH", 31), ("TIME_TRUNCATE_FRACTIONAL", 32)];
 /// The modes that include others.
@@ -54,7 +54,7 @@ pub(super) fn parse(list: &str) -> Option<u64> {
     })
 }
 
-/// Returns the value of the variable. Fails if the port lacks a mode.
+/// Returns the value of the variable. Fails if the MySQL port lacks a mode.
 pub(super) fn print(mut bits: u64) -> SqlResult<String> {
     for (name, included) in COMBINATIONS {
         if parse(name).is_some_and(|bit| bits & bit != 0) {

@@ -1,4 +1,5 @@
-//! What SET does where the port differs from MySQL. The oracle in `binlog-e2e` compares the rest.
+//! What SET does where the MySQL port differs from MySQL. The oracle in `binlog-e2e` compares the
+//! rest.
 
 use super::*;
 use crate::parse::{self, Mode};

@@ -217,7 +217,7 @@ impl Clients {
         message
     }
 
-    /// Reports the state of the port and its clients. `end` is the end of the binlog.
+    /// Reports the state of the MySQL port and its clients. `end` is the end of the binlog.
     pub fn report(&self, end: Position) -> MysqlPortReport {
         let list = self.list.lock();
         let clients = list.connected.values().chain(&list.departed);

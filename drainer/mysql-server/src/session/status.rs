@@ -24,7 +24,7 @@ pub(super) fn of_binlog(Point { position, gtids, .. }: &Point) -> Relation {
     Relation { columns, rows: vec![row] }
 }
 
-/// SHOW STATUS, with the MySQL status values that the port has.
+/// SHOW STATUS, with the MySQL status values that the MySQL port has.
 pub(super) fn of_server(server: &Server, client: &Client) -> Relation {
     let clients = &server.context.clients;
     let connected = clients.connected();
@@ -47,7 +47,7 @@ pub(super) fn of_server(server: &Server, client: &Client) -> Relation {
     Relation { columns, rows: values.map(|(name, value)| vec![name.into(), value.into()]).into() }
 }
 
-/// SHOW GRANTS. The port has one account.
+/// SHOW GRANTS. The MySQL port has one account.
 pub(super) fn grants(account: &str, wanted: Option<&str>) -> SqlResult<Relation> {
     if let Some(other) = wanted.filter(|user| *user != account) {
         let message = format!("There is no such grant defined for user '{other}'");

@@ -139,10 +139,10 @@ const RULES: [Rule; 7] = [
 pub(super) struct Generated {
     /// `$DIR` stands for a directory of the test.
     pub(super) sql: String,
-    /// `sql` without the comments that the port must ignore, and that other servers obey.
+    /// `sql` without the comments that the MySQL port must ignore, and that other servers obey.
     pub(super) plain: String,
-    /// Whether the port must refuse it. Then exactly one part is forbidden, so that no refusal
-    /// covers for another.
+    /// Whether the MySQL port must refuse it. Then exactly one part is forbidden, so that no
+    /// refusal covers for another.
     pub(super) is_forbidden: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The port is read-only and filtered, although the drainer is root in the source.
+//! The MySQL port is read-only and filtered, although the drainer is root in the source.
 
 use anyhow::Result;
 use binlog_e2e::guarded_reads::{FILTER, PEEK, TABLES, check};

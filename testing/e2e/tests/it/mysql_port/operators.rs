@@ -1,4 +1,4 @@
-//! Operators see the clients of the port, and can end them.
+//! Operators see the clients of the MySQL port, and can end them.
 
 use std::os::unix::fs::PermissionsExt as _;
 
