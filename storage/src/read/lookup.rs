@@ -1,7 +1,7 @@
 //! Finds what the store holds under one timestamp, for debugging.
 //!
-//! A *marker* is the stored outcome of a transaction. A *gap commit* arrived without its prewrite,
-//! or after the watermark had passed it.
+//! A *commit marker* is the stored entry that holds a transaction's commit_ts. A *gap commit*
+//! arrived without its prewrite, or after the watermark had passed it.
 
 use binlog_types::{CommitTs, Fragment, Range, StartTs, Ts};
 use bytes::{Bytes, BytesMut};

@@ -10,7 +10,7 @@ use crate::tree::{Expr, Item, Node, Query, Select, Statement, TableName};
 const WRITES: &str = "admin alter analyze backup batch binlog cache call change clone create \
     delete drop flashback grant import insert install load optimize purge recover rename repair \
     replace reset restart restore revoke shutdown split start stop truncate uninstall update";
-/// The first words of MySQL's other statements that the MySQL port lacks.
+/// The first words of MySQL's other statements that the drainer does not support.
 const UNSUPPORTED: &str = "check checksum deallocate execute get handler help prepare resignal \
     signal table values xa";
 

@@ -16,7 +16,7 @@ pub(super) static KNOWN: LazyLock<BTreeMap<&str, Known>> =
 pub(super) enum Access {
     /// Nothing, as in MySQL.
     ReadOnly,
-    /// MySQL has other values, but the MySQL port has only one.
+    /// MySQL has other values, but the drainer supports only one.
     Fixed,
     Free,
 }

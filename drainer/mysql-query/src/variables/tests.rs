@@ -1,4 +1,4 @@
-//! What SET does where the MySQL port differs from MySQL. The oracle in `binlog-e2e` compares the
+//! What SET does where the drainer differs from MySQL. The oracle in `binlog-e2e` compares the
 //! rest.
 
 use super::*;

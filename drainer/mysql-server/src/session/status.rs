@@ -24,7 +24,7 @@ pub(super) fn of_binlog(Point { position, gtids, .. }: &Point) -> Relation {
     Relation { columns, rows: vec![row] }
 }
 
-/// SHOW STATUS, with the MySQL status values that the MySQL port has.
+/// SHOW STATUS, with the MySQL status values that the drainer supports.
 pub(super) fn of_server(server: &Server, client: &Client) -> Relation {
     let clients = &server.context.clients;
     let connected = clients.connected();
