@@ -2,8 +2,8 @@
 //!
 //! A table is *quarantined* (`SetAside`) if the downstream has rejected one of its changes. It
 //! receives no changes until it is copied again. A table is *left behind* if the downstream may
-//! still have a stale copy under a name that is no longer replicated. A replicated table that later
-//! takes this name is quarantined.
+//! still have a stale copy under a name that is no longer replicated, for example because it has
+//! rejected a DROP or RENAME. A replicated table that later takes this name is quarantined.
 //!
 //! These entries decide whether the next row for a table name is written, so they are updated as
 //! soon as a DDL has run. Other entries are updated only once all earlier events are durable.
