@@ -42,7 +42,9 @@ impl Cost {
 }
 
 enum Outcome {
-    Kept { rows: u64 },
+    Kept {
+        rows: u64,
+    },
     /// The table is discarded from the initial load's progress, for the given reason.
     Lost(String),
 }

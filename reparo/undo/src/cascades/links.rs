@@ -90,9 +90,9 @@ impl Links {
     }
 
     /// Finds the unselected changes that the selected ones caused, directly or transitively.
-    /// `has_acted` returns whether a foreign key's action may have fired in this transaction. Other
+    /// `may_have_acted` returns whether a foreign key's action may have fired in this transaction. Other
     /// keys are not followed.
-    pub(super) fn follow(mut self, has_acted: impl Fn(KeyNumber) -> bool) -> Reached {
+    pub(super) fn follow(mut self, may_have_acted: impl Fn(KeyNumber) -> bool) -> Reached {
         self.upward.sort_unstable_by_key(|link| link.reference);
         let mut reached = Reached::default();
         let mut is_followed = vec![false; self.upward.len()];
@@ -101,7 +101,7 @@ impl Links {
         let mut pending = std::mem::take(&mut self.causes);
         pending.sort_unstable_by_key(|cause| cause.certainty);
         while let Some(LostValues { reference, certainty }) = pending.pop() {
-            if !has_acted(reference.key) {
+            if !may_have_acted(reference.key) {
                 continue;
             }
             if certainty == Certainty::Certain {
