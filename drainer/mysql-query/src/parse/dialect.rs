@@ -263,6 +263,10 @@ impl Dialect for MySql {
         true
     }
 
+    fn supports_table_partitions(&self) -> bool {
+        true
+    }
+
     fn supports_select_modifiers(&self) -> bool {
         true
     }
