@@ -45,6 +45,11 @@ pub(crate) fn connect(url: &BucketUrl) -> Result<Arc<dyn ObjectStore>, Error> {
         let keys = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
         if let Some(endpoint) = keys.iter().find_map(|key| builder.get_config_value(key)) {
             let endpoint = endpoint.replacen("://", &format!("://{}.", url.bucket), 1);
+            if url::Url::parse(&endpoint).is_err() {
+                return Err(
+                    url.invalid("force-path-style=false needs an endpoint with a host name")
+                );
+            }
             builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
         }
     }

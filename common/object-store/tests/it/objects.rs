@@ -102,5 +102,6 @@ fn settings_that_fit_no_request_are_errors() {
     ));
     // The bucket's name cannot be put before this host.
     let url = format!("{}&endpoint=http://[::1]:9&force-path-style=false", server.url("x"));
-    assert!(!open(&url).list().unwrap_err().is_transient());
+    let refused = binlog_object_store::Bucket::open(&url.parse().unwrap()).err().unwrap();
+    assert!(matches!(refused, Error::Url { .. }) && refused.to_string().contains("a host name"));
 }
