@@ -84,6 +84,8 @@ mod filter;
 #[doc(hidden)]
 pub mod history;
 mod interpret;
+#[doc(hidden)]
+pub mod later_names;
 pub mod meta;
 mod model;
 #[doc(hidden)]

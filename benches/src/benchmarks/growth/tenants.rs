@@ -15,7 +15,6 @@ use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions as _, SqliteConnection};
 use tokio::runtime::Runtime;
 
-use super::Costs;
 use super::regions::wait_until_captured;
 use super::schema::{self, COLUMNS};
 use crate::child::Pump;
@@ -37,7 +36,7 @@ const SCHEMA_REGION: u64 = 1;
 /// The id of the column `job_meta` in `mysql.tidb_ddl_job`.
 const JOB_COLUMN_ID: u8 = 5;
 
-pub(super) fn measure(session: &Session, tables: u64) -> Result<Costs> {
+pub(super) fn measure(session: &Session, tables: u64) -> Result<Vec<(&'static str, f64)>> {
     let duration = session.options.duration.unwrap_or(Duration::from_secs(10));
     let dir = session.create_dir(&format!("tenants-{tables}"))?;
     let written = Vec::from_iter((0..tables).step_by(tables.div_ceil(WRITTEN_TABLES) as usize));

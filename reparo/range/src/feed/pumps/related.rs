@@ -9,7 +9,8 @@
 
 use binlog_catalog::TableFilter;
 use binlog_catalog::cascades::{Cascade, cascades_in, related_tables};
-use binlog_catalog::names::{NameInUse, QualifiedName, later_names};
+use binlog_catalog::later_names::{NameInUse, later_names};
+use binlog_catalog::names::QualifiedName;
 use binlog_types::{CommitTs, Range, SourceGap};
 
 use super::Pumps;
