@@ -83,8 +83,10 @@ async fn clients_that_send_little_or_slowly_keep_nobody_waiting() {
 
     // Now they hold the whole budget, and more of them wait.
     let half = piece.slice(..MIB / 2);
+    // One connection has at most 256 requests.
+    let clients = [client, RawClient::connect(&pump.addr).await];
     let stopped: Vec<_> =
-        (0..300).map(|_| client.write(MIB, stream::iter([half.clone()]))).collect();
+        (0..300).map(|n| clients[n % 2].write(MIB, stream::iter([half.clone()]))).collect();
     let any_is_refused = || stopped.iter().any(JoinHandle::is_finished);
     let is_full = async || storage_metric(&pump.addr, "queued_bytes").await >= (300 + 255) * MIB;
     eventually("the budget does not fill", async || any_is_refused() || is_full().await).await;

@@ -149,11 +149,11 @@ pub(crate) fn crashed_store() -> TempDir {
     store.flush().unwrap();
     // The following writes are only in the write-ahead log.
     write_pairs(&store, 400, 6);
+    // The next batch stores the watermark that the copier has published.
+    barrier(&store);
     // Leaves a bundle of which one prewrite is obsolete.
     write_together(&store, vec![prewrite(OPEN), prewrite(OPEN + 1), rollback(OPEN + 1)]).unwrap();
     barrier(&store);
-    // The next batch stores the watermark.
-    store.write(rollback(1)).unwrap();
     check(&store, "as it was made");
     crash_image(dir.path())
 }

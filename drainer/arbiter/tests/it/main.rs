@@ -15,8 +15,10 @@ fn a_start_without_a_topic_fails_with_the_words_of_the_original() {
 #[test]
 fn a_panic_in_any_task_stops_the_arbiter() {
     let dir = tempfile::tempdir().unwrap();
-    // Nothing listens at these ports, so the arbiter keeps waiting for its downstream.
-    let [own, kafka, downstream, gateway] = [(); 4].map(|()| binlog_testkit::free_port());
+    // The downstream never answers, so the arbiter keeps waiting for it.
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let downstream = listener.local_addr().unwrap().port();
+    let [own, kafka, gateway] = [(); 3].map(|()| binlog_testkit::free_port());
     let config = dir.path().join("arbiter.toml");
     let options = format!(
         "addr = \"127.0.0.1:{own}\"\n[up]\ntopic = \"t\"\nkafka-addrs = \"127.0.0.1:{kafka}\"\n\

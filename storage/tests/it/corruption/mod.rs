@@ -76,12 +76,17 @@ fn store_with(dir: &Path, starts: impl Iterator<Item = u64>) -> Store {
     large.tuning.log_file_bytes = 1 << 20;
     large.tuning.prewrite_flush_bytes = 1 << 20;
     let store = Store::open(dir, large).unwrap();
+    commit_each(&store, starts);
+    store
+}
+
+/// Waits for the copier after each transaction, so that the next batch always stores its watermark.
+fn commit_each(store: &Store, starts: impl Iterator<Item = u64>) {
     for start in starts {
         store.write(prewrite(start)).unwrap();
         store.write(commit(start, start + 1)).unwrap();
+        barrier(store);
     }
-    barrier(&store);
-    store
 }
 
 /// A store with the commits 11, 13, …, 49.
@@ -94,10 +99,7 @@ fn filled(dir: &Path) -> Store {
 fn half_flushed(dir: &Path) -> Store {
     let store = store_with(dir, (10..100).step_by(10));
     store.flush().unwrap();
-    for start in (110..200).step_by(10) {
-        store.write(prewrite(start)).unwrap();
-        store.write(commit(start, start + 1)).unwrap();
-    }
+    commit_each(&store, (110..200).step_by(10));
     store.write(prewrite(200)).unwrap();
     barrier(&store);
     store
