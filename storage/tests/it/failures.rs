@@ -398,9 +398,10 @@ fn a_failure_between_the_fragments_of_a_large_prewrite_fails_all_waiting_writes(
                     (64..=70).map(|n| (n, prewrite_of(1000 + n, vec![1; 900].into()))).collect();
                 let handle = handle.lock().unwrap();
                 let store = handle.as_ref().unwrap();
+                // This runs on the packer, so the writer may start a batch at once.
+                broken.store(1, Ordering::SeqCst);
                 store.submit(first, &sink);
                 store.submit(second, &sink);
-                broken.store(1, Ordering::SeqCst);
             }
             (at == FailPoint::BeforeBatch && broken.load(Ordering::SeqCst) == 1)
                 .then(|| "no disk".to_owned())
