@@ -6,8 +6,8 @@ use std::fs;
 use binlog_e2e::{checkpoint, commit_ts_of, program};
 use binlog_proto::binlog::Binlog;
 use binlog_testkit::{
-    DatabaseContents, FakeCluster, Launch, Mariadb, Process, Replayer, S3Server, SqlServer,
-    assert_same, fixtures, free_port, wait_until,
+    DatabaseContents, FakeCluster, Mariadb, Process, Replayer, S3Server, SqlServer, assert_same,
+    fixtures, free_port, wait_until,
 };
 use binlog_types::Ts;
 use etcd_client::GetOptions;
@@ -91,14 +91,21 @@ impl Site {
     }
 
     fn start_pump(&self) -> Process {
+        let flags = [
+            format!("-addr=127.0.0.1:{}", self.pump_port),
+            format!("-pd-urls={}", self.cluster.url()),
+            format!("-data-dir={}", self.folder.path("pump")),
+            format!("-archive={}", self.archive_url()),
+        ];
+        let fixed = [
+            "-node-id=pump",
+            "-fake-binlog-interval=1",
+            "-archive-interval=1s",
+            "-archive-days=0",
+            "-gc=36500",
+        ];
         let mut pump =
-            Launch::with_pd(program("pump"), &self.cluster.url(), self.folder.path("pump"))
-                .port(self.pump_port)
-                .flags(&[&format!("-archive={}", self.archive_url()), "-node-id=pump"])
-                .flags(&["-fake-binlog-interval=1", "-archive-interval=1s", "-archive-days=0"])
-                .flags(&["-gc=36500"])
-                .start(&[])
-                .unwrap();
+            Process::start(program("pump"), flags.iter().map(String::as_str).chain(fixed)).unwrap();
         pump.wait_for_output("pump is online", PATIENCE).unwrap();
         pump
     }
@@ -115,10 +122,14 @@ impl Site {
             format!("initial-commit-ts = 0\ndetect-interval = 1\n[syncer]\n{syncer}"),
         )
         .unwrap();
-        let data_dir = self.folder.path(&format!("drainer-{name}"));
-        let drainer =
-            Launch::with_pd(program("drainer"), pd_url, data_dir).path("-config", &config);
-        drainer.flags(&[&format!("-node-id={name}")]).start(&[("TZ", "UTC")]).unwrap()
+        let flags = [
+            "-addr=127.0.0.1:0".to_owned(),
+            format!("-pd-urls={pd_url}"),
+            format!("-node-id={name}"),
+            format!("-data-dir={}", self.folder.path(&format!("drainer-{name}"))),
+            format!("-config={}", config.display()),
+        ];
+        Process::start_with_env(program("drainer"), flags, &[("TZ", "UTC")]).unwrap()
     }
 
     fn files_config(&self) -> String {
