@@ -170,11 +170,13 @@ impl Interpreter {
             return;
         }
         self.ddls_since_forget = 0;
-        let Some(state) = &self.state else { return };
-        self.history.forget(SchemaVersion(state.version.0 - KEPT_OLD_VERSIONS));
+        let Some(state) = &mut self.state else { return };
+        let below = SchemaVersion(state.version.0 - KEPT_OLD_VERSIONS);
+        self.history.forget(below);
         let keep = |id| !state.is_removed(id);
         self.plans.retain(keep);
         self.selection.retain(keep);
+        state.forget_removed(below, &self.history);
     }
 
     /// Applies the policy for unknown DDLs to a job that cannot be parsed.

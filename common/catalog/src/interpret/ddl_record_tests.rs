@@ -228,4 +228,10 @@ fn many_ddls_need_no_more_memory_than_few() {
     let bound = 3 * (KEPT_OLD_VERSIONS as usize + FORGET_EVERY_DDLS + 250) + 2;
     println!("{jobs} DDLs: at most {peak} objects held at a time");
     assert!(peak <= bound, "{peak} objects, {bound} expected");
+    // Every second DDL removes a table ID. Late rows can arrive only for the recent ones.
+    let state = interpreter.state.as_ref().unwrap();
+    let ids = 1000..1000 + jobs / 2;
+    let removed = ids.clone().filter(|id| state.is_removed(TableId(*id))).count();
+    assert!(removed <= KEPT_OLD_VERSIONS as usize / 2 + FORGET_EVERY_DDLS, "{removed} removed IDs");
+    assert!(ids.rev().take(KEPT_OLD_VERSIONS as usize / 2).all(|id| state.is_removed(TableId(id))));
 }

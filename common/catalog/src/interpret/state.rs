@@ -1,6 +1,6 @@
 //! The schema at one position of the stream.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
@@ -22,8 +22,9 @@ pub(super) struct State {
     by_database: BTreeSet<(i64, TableId)>,
     /// An index of the tables by [`name_hash`].
     by_name: BTreeSet<(i64, TableId)>,
-    /// The IDs that are no longer in use, because their table was dropped or got a new ID.
-    removed: HashSet<TableId>,
+    /// The IDs that are no longer in use, because their table was dropped or got a new ID, with
+    /// the schema version at that time.
+    removed: HashMap<TableId, SchemaVersion>,
     /// Tables that had an index drop in progress when the stream started, with the schema version
     /// of the drop's last step. It is unknown whether the downstream has dropped the index.
     unconfirmed_drop: HashMap<TableId, SchemaVersion>,
@@ -175,7 +176,13 @@ impl State {
 
     pub(super) fn drop_table(&mut self, id: TableId) {
         self.remove_table(id);
-        self.removed.insert(id);
+        self.removed.insert(id, self.version);
+    }
+
+    /// Forgets the IDs that were removed before schema version `below`, unless `history` still has
+    /// them. No row can arrive for these any more.
+    pub(super) fn forget_removed(&mut self, below: SchemaVersion, history: &SchemaHistory) {
+        self.removed.retain(|id, version| *version >= below || history.versions_of(*id).is_some());
     }
 
     /// Whether a table has this ID, or had it.
@@ -184,7 +191,7 @@ impl State {
     }
 
     pub(super) fn is_removed(&self, id: TableId) -> bool {
-        self.removed.contains(&id)
+        self.removed.contains_key(&id)
     }
 
     pub(super) fn table(&self, id: TableId) -> Option<TableRef> {
