@@ -283,22 +283,27 @@ fn reap(tasks: &mut JoinSet<()>) {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use binlog_testkit::FakeCluster;
+    use binlog_types::TlsConfig;
 
-    async fn reap_all(mut tasks: JoinSet<()>) {
-        while !tasks.is_empty() {
-            tokio::task::yield_now().await;
-            reap(&mut tasks);
-        }
-    }
+    use super::*;
+    use crate::change_feed::MemoryLimit;
+    use crate::key_range::KeyRange;
 
     #[tokio::test]
     #[should_panic = "a bug in a stream"]
     async fn the_panic_of_a_task_reaches_the_capture_task() {
-        let mut tasks = JoinSet::new();
+        let cluster = FakeCluster::without_etcd().unwrap();
+        let pd = PdClient::connect(&[cluster.url()], &TlsConfig::default()).await.unwrap();
+        let limit = MemoryLimit::new(std::env::temp_dir());
+        let feed = ChangeFeed::new(vec![KeyRange::of_table(1)], CommitTs::ZERO, limit);
+        let mut subscriber = Subscriber::new(pd, feed);
         // A stream that is closed on purpose is aborted, which is not a failure.
-        tasks.spawn(std::future::pending()).abort();
-        tasks.spawn(async { panic!("a bug in a stream") });
-        reap_all(tasks).await;
+        subscriber.tasks.spawn(std::future::pending()).abort();
+        let crashing = subscriber.tasks.spawn(async { panic!("a bug in a stream") });
+        while !crashing.is_finished() {
+            tokio::task::yield_now().await;
+        }
+        subscriber.wait().await.unwrap();
     }
 }
