@@ -52,6 +52,12 @@ impl Interpreter {
         self.history.job(id)?.ok()
     }
 
+    /// The job that rows of `table` reflect under `version`, if it may still be moved.
+    fn undecided_job(&self, table: TableId, version: SchemaVersion) -> Option<&EarlyJob> {
+        let early = self.history.early_job(table, version)?;
+        (!self.early.decided.contains(&JobId(early.job.id))).then_some(early)
+    }
+
     /// Returns the DDL to apply before rows of `tables` that were written under `version`, if any.
     pub(super) fn ddl_before_rows(
         &mut self,
@@ -70,15 +76,17 @@ impl Interpreter {
             }
         }
         if self.early.after.is_some() && self.history.has_early_jobs() {
-            for id in tables.clone() {
-                let Some(early) = self.history.early_job(id, version).cloned() else { continue };
-                if self.early.decided.contains(&JobId(early.job.id)) {
-                    continue;
-                }
+            let mut remaining = tables.clone();
+            while let Some(id) = remaining.next() {
+                let Some(early) = self.undecided_job(id, version).cloned() else { continue };
                 let Some(table) = self.current_table(commit_ts, id, version)? else { continue };
                 if self.selection.includes(&table)
                     && self.decide_to_move(&early.job, &table, commit_ts)
                 {
+                    // Sinks require ascending (commit_ts, start_ts) pairs, so leave room for the
+                    // jobs of the remaining tables, and for an early index drop.
+                    let later = remaining.filter_map(|id| self.undecided_job(id, version)).count();
+                    let start_ts = StartTs::new(start_ts.raw().saturating_sub(2 + later as u64));
                     let ddl = self.move_ddl(&early, table, start_ts, commit_ts);
                     self.check_writes_during(&early.job, &ddl);
                     self.check_marks(&early.job, &ddl.changes, commit_ts);
@@ -166,7 +174,7 @@ impl Interpreter {
         }
     }
 
-    /// Builds the event for a job that is emitted just before the record with these timestamps.
+    /// Builds the event for a job that is emitted early, with these timestamps.
     pub(super) fn moved_ddl(
         &mut self,
         job: &Job,
@@ -178,9 +186,7 @@ impl Interpreter {
         self.early.moved.insert(JobId(job.id));
         self.remark_on_ddl(job, &changes, commit_ts);
         Ddl {
-            start_ts: StartTs::new(
-                start_ts.raw().saturating_sub(1 + self.early.moved.len() as u64),
-            ),
+            start_ts,
             commit_ts,
             job_id: JobId(job.id),
             job_type: job.job_type,

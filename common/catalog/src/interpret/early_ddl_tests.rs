@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::tests::{database, ddl, dml, event, interpret, job, job_with_json, row, spec, table};
 use super::*;
-use crate::encode::{insert_row, update_row};
+use crate::encode::{insert_row, prewrite_value, update_row};
 use crate::meta::{JobSpec, JobStep, job_json, job_type, objects_of_job, parse_table};
 use crate::{ChangeKind, ColumnType, Row, SchemaChange, Table, TableBuilder, Value};
 
@@ -218,6 +218,31 @@ fn rows_keep_the_column_that_a_running_alter_has_added() {
     };
     assert_eq!((before.table.columns.len(), after.table.columns.len()), (2, 3));
     assert_eq!(changes(&mut interpreter, 31, &body), [ChangeKind::Insert(wide)]);
+}
+
+/// SQLite's sink skips an event whose position is not above the previous one.
+#[test]
+fn ddls_that_move_before_the_same_record_have_ascending_positions() {
+    let kind = job_type::MULTI_SCHEMA_CHANGE;
+    let mut objects = vec![database()];
+    let mut mutations = Vec::new();
+    for (id, name) in [(10, "a"), (11, "b"), (12, "c")] {
+        let [before, after] = [id - 8, id - 5].map(|version| table(id, name, version));
+        objects.extend(job(id + 90, job_type::CREATE_TABLE, id, id - 8, Some(&before)));
+        let running = JobStep::parse(job_json(&spec(id + 190, kind, id, 0, None)).into()).unwrap();
+        objects.push(running.mark_in_effect(after.version, &after.json).unwrap());
+        mutations.push((TableId(id), vec![insert_row(&after, 0, &row(1, "a")).unwrap()]));
+    }
+    let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(4)));
+    interpreter.add_schema_objects(objects, SchemaVersion(7)).unwrap();
+    interpreter.move_ddls_early(CommitTs::new(40));
+    let prewrite_value = Some(prewrite_value(SchemaVersion(7), mutations));
+    let body = PrewriteBody { prewrite_value, ..PrewriteBody::default() };
+
+    let positions = [(); 3].map(|()| moved(&mut interpreter, 81, &body).start_ts.raw());
+    // The record has the start_ts 80, and an early index drop would have 79.
+    assert_eq!(positions, [76, 77, 78]);
+    assert_eq!(changes(&mut interpreter, 81, &body).len(), 3);
 }
 
 #[test]

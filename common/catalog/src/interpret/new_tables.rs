@@ -75,11 +75,11 @@ impl Interpreter {
         // Unlike other DDLs, a CREATE is moved even if the consumer stops before its record,
         // because no downstream could accept the rows without it.
         let changes = vec![SchemaChange::CreateTable(table)];
-        let mut ddl = self.moved_ddl(&job, changes, start_ts, commit_ts);
         // Sinks require ascending (commit_ts, start_ts) pairs, and other moved DDLs use the
         // start_ts values just below the record's.
-        let distance = MAX_MOVED_DDLS.saturating_sub(self.early.moved.len() as u64);
-        ddl.start_ts = StartTs::new(start_ts.raw().saturating_sub(distance));
+        let distance = MAX_MOVED_DDLS.saturating_sub(1 + self.early.moved.len() as u64);
+        let start_ts = StartTs::new(start_ts.raw().saturating_sub(distance));
+        let mut ddl = self.moved_ddl(&job, changes, start_ts, commit_ts);
         if let Some(state) = &self.state {
             session_names::make_session_independent(&mut ddl, state);
         }
