@@ -20,7 +20,7 @@ use crate::{
     Sides, SnapshotReader, SourceTable, TablePair,
 };
 
-const SNAPSHOT: CommitTs = CommitTs::new(5);
+pub(crate) const SNAPSHOT: CommitTs = CommitTs::new(5);
 const TABLE: &str = "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, j JSON);";
 /// More rows than a first page has, and more paths than one query asks about.
 const ROWS: &str = r#"
@@ -37,7 +37,7 @@ const TYPES: &str = "
 const EXPECTED: &str =
     "DOUBLE\t2.0\nINTEGER\t2\nDOUBLE\t-0.0\nDATE\t\"2026-01-01\"\nSTRING\t\"2026-01-02\"\n194\n";
 
-fn address(port: u16) -> MySqlDestination {
+pub(crate) fn address(port: u16) -> MySqlDestination {
     let host = "127.0.0.1".into();
     MySqlDestination { host, port, user: "root".into(), ..MySqlDestination::default() }
 }
@@ -53,7 +53,7 @@ fn as_tidb(server: &SqlServer) -> MySqlDestination {
     address(tidb.serve_with(translate).unwrap())
 }
 
-async fn source_at_snapshot(source: &MySqlDestination) -> SnapshotReader {
+pub(crate) async fn source_at_snapshot(source: &MySqlDestination) -> SnapshotReader {
     SnapshotReader::connect_at(source, SNAPSHOT).await.unwrap()
 }
 
@@ -104,7 +104,7 @@ async fn back_up(source: &MySqlDestination, dir: &std::path::Path) -> SelectedBa
     SelectedBackup::read(dir, &selected, "").unwrap()
 }
 
-async fn restore(backup: &Arc<SelectedBackup>, server: &SqlServer) {
+pub(crate) async fn restore(backup: &Arc<SelectedBackup>, server: &SqlServer) {
     server.sql("DROP DATABASE d").unwrap();
     let destination = Destination::MySql(address(server.port()));
     let mut load_table = LoadTable::connect(&destination).await.unwrap();

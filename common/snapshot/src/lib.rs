@@ -29,6 +29,9 @@ mod fill;
 mod json_tests;
 mod kept_versions;
 mod load;
+#[cfg(test)]
+mod member_tests;
+mod members;
 mod moment;
 mod new_name;
 mod ranges;

@@ -4,10 +4,10 @@
 use std::collections::HashSet;
 
 use binlog_catalog::{TableFilter, TableRef};
-use binlog_sql_client::names::{backtick, mysql_table};
 
 use crate::definition::has_ttl;
 use crate::error::Error;
+use crate::members::{resolve_members, special_values};
 use crate::reader::{SnapshotReader, TableSize};
 
 /// A table of a snapshot.
@@ -30,9 +30,12 @@ impl SourceTable {
         let mut tables = Vec::new();
         for (schema, table) in reader.table_names().await? {
             if selected.allows(&schema, &table)
-                && let Some(definition) = reader.describe(&schema, &table).await?
+                && let Some(mut definition) = reader.describe(&schema, &table).await?
             {
-                let create_statement = reader.create_table_statement(&schema, &table).await?;
+                let mut create_statement = reader.create_table_statement(&schema, &table).await?;
+                if reader.is_tidb() {
+                    resolve_members(reader, &mut definition, &mut create_statement).await?;
+                }
                 let size = reader.table_size(&schema, &table).await?;
                 tables.push(SourceTable { definition, create_statement, size });
             }
@@ -45,22 +48,16 @@ impl SourceTable {
         format!("{}.{}", self.definition.schema, self.definition.table.name)
     }
 
-    /// Checks that the rows have the ENUM and SET members of the definition. TiDB prints a line
-    /// break in a member and the two characters `\n` identically, so only the rows can distinguish
-    /// them.
+    /// Checks that the rows have the ENUM and SET members of the definition. They may not if two
+    /// members differ only in a line break and the two characters `\n`, which TiDB prints alike.
     ///
     /// # Errors
     /// If a row has a member that the definition misrepresents, or the server cannot be read.
     pub async fn check_members(&self, reader: &mut SnapshotReader) -> Result<(), Error> {
-        let TableRef { schema, table } = &self.definition;
+        let table = &self.definition.table;
         let is_ambiguous = |member: &String| member.contains(['\0', '\n', '\r']);
         for column in table.columns.iter().filter(|c| c.ty.elems.iter().any(is_ambiguous)) {
-            let sql = format!(
-                "SELECT DISTINCT CONCAT({0}) FROM {1} WHERE INSTR({0}, CHAR(92 USING utf8mb4))",
-                backtick(&column.name),
-                mysql_table(schema, &table.name)
-            );
-            let values = reader.fetch(&sql).await?.into_iter().flatten().flatten();
+            let values = special_values(reader, &self.definition, column).await?;
             let is_defined = |name: &str| column.ty.elems.iter().any(|member| member == name);
             for value in values {
                 if !is_defined(&value) && !value.split(',').all(is_defined) {

@@ -92,6 +92,14 @@ pub(crate) fn members_with_backslashes(site: &mut Site) -> anyhow::Result<()> {
 
     into.sql("DROP DATABASE paths")?;
     source.sql("INSERT INTO paths.t VALUES (4, 4, 0)")?;
+    copy(&into)?;
+    ensure!(into.sql(names)? == source.sql(names)?, "{}", into.sql(names)?);
+
+    // The rows cannot tell which of two members that are shown alike has the backslash.
+    into.sql("DROP DATABASE paths")?;
+    source.sql(
+        r"CREATE TABLE paths.u (e ENUM('C:\new', 'C:\\new')); INSERT INTO paths.u VALUES (2)",
+    )?;
     let refusal = copy(&into).err().context("an ambiguous member was copied")?;
     ensure!(refusal.to_string().contains(r"the member 'C:\new' of `e`"), "{refusal}");
     Ok(())
