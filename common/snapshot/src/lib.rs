@@ -32,6 +32,8 @@ mod load;
 #[cfg(test)]
 mod member_tests;
 mod members;
+#[cfg(test)]
+mod misplaced_tests;
 mod moment;
 mod new_name;
 mod ranges;

@@ -56,6 +56,10 @@ impl Lane {
     ) -> Result<(), Error> {
         let pace = &self.run.fill.pace;
         let mut walk = self.walk.clone().with_page_bytes(PAGE_BYTES);
+        if !is_last {
+            // No count follows such a gap. It ends at a row, so only misplaced rows cause a scan.
+            walk.expect_misplaced_rows();
+        }
         loop {
             let started_at = Instant::now();
             let page = walk.page(reader, &range, pace.max_step_rows()).await?;
@@ -64,12 +68,15 @@ impl Lane {
                 first_row,
                 rows,
                 bytes: page.bytes as u64,
-                range: KeyRange { after: range.after, through: page.through.clone() },
+                range: KeyRange { after: range.after.clone(), through: page.through.clone() },
                 is_last: is_last && page.is_last,
                 warning: None,
             };
-            if entry.is_last && entry.range != self.range {
-                walk.expect_rows(reader, entry.end()).await?;
+            if entry.is_last
+                && entry.range != self.range
+                && !walk.has_found_all(reader, entry.end()).await?
+            {
+                continue;
             }
             if rows > 0 || entry.is_last {
                 self.start_writing(writers, entry, page.rows).await?;

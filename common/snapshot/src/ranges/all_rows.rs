@@ -108,12 +108,16 @@ impl Pages<'_> {
             return Ok(false);
         };
         let page = walk.page(self.reader, &self.rest, u64::MAX).await?;
-        self.walked_rows += page.rows.len() as u64;
-        self.rest.after = page.through;
-        if page.is_last {
-            walk.expect_rows(self.reader, std::mem::take(&mut self.walked_rows)).await?;
+        let walked_rows = self.walked_rows + page.rows.len() as u64;
+        if !page.is_last {
+            self.walked_rows = walked_rows;
+        } else if walk.has_found_all(self.reader, walked_rows).await? {
+            self.walked_rows = 0;
             self.walks.pop();
+        } else {
+            return Ok(true);
         }
+        self.rest.after = page.through;
         self.page = page.rows.into_iter();
         Ok(true)
     }

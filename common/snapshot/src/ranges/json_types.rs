@@ -153,15 +153,21 @@ async fn ask(
     let keys = by_row.iter().map(|of_row| scan.key_of(&rows[of_row[0].row]));
     let keys: Vec<Bound> = keys.collect::<Result<_, _>>()?;
     let mut answers = HashMap::new();
-    for condition in scan.key.list_conditions(keys.iter()) {
-        for answer in fetch(side, scan.select(&list, &condition)).await? {
-            answers.extend(scan.key.bound(&answer, 1..).map(|key| (key, answer)));
+    let mut conditions = scan.key.list_conditions(keys.iter());
+    // The second round finds the rows that are in the wrong partition.
+    for _ in 0..2 {
+        for condition in conditions {
+            for answer in fetch(side, scan.select(&list, &condition)).await? {
+                answers.extend(scan.key.bound(&answer, 1..).map(|key| (key, answer)));
+            }
         }
+        let missed =
+            scan.key.list_conditions(keys.iter().filter(|key| !answers.contains_key(*key)));
+        conditions = missed.iter().filter_map(|keys| scan.without_pruning(keys)).collect();
     }
     for (key, of_row) in keys.iter().zip(&mut by_row) {
         let digits = answers.get(key).and_then(|answer| answer.text(0, column));
-        let digits =
-            digits.ok_or_else(|| scan.missed_rows("a row is not found again by its key"))?;
+        let digits = digits.ok_or_else(|| scan.error("a row is not found again by its key"))?;
         for question in of_row.iter_mut() {
             let digit = digits.get(question.path);
             let position = digit.and_then(|digit| digit.checked_sub(b'1'));

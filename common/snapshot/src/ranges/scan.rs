@@ -180,6 +180,13 @@ impl Scan {
         format!("SELECT {list} FROM {table} t{} WHERE {condition}", self.index_hint)
     }
 
+    /// Rewrites a condition on the key so that TiDB cannot prune the partition, which hides rows
+    /// that do not belong there. TiDB then cannot seek either, so use it only if rows are missing.
+    /// `None`: the scan has no partition.
+    pub(super) fn without_pruning(&self, condition: &str) -> Option<String> {
+        self.partition.as_ref().map(|_| format!("IF({condition}, 1, 0)"))
+    }
+
     pub(super) fn select_rows(&self, condition: &str) -> String {
         self.select(&self.select_list.join(", "), condition)
     }
@@ -209,15 +216,6 @@ impl Scan {
     pub(super) fn error(&self, why: impl Into<String>) -> Error {
         let table = format!("{}.{}", self.table.schema, self.table.table.name);
         Error::UnusableKey { table, why: why.into() }
-    }
-
-    /// Like [`Scan::error`], if a search by key has missed rows.
-    pub(super) fn missed_rows(&self, why: &str) -> Error {
-        let Some(name) = &self.partition else { return self.error(why) };
-        self.error(format!(
-            "{why}. If EXCHANGE PARTITION … WITHOUT VALIDATION has put rows of other partitions \
-             into {name}, move them there, or leave the table out"
-        ))
     }
 }
 

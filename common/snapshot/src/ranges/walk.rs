@@ -6,6 +6,10 @@
 //! highest of any n keys as a bound, and then reads all rows up to it. This is correct regardless
 //! of the server's scan order, and yields n rows if the server scans in key order, as it usually
 //! does.
+//!
+//! After `EXCHANGE PARTITION … WITHOUT VALIDATION`, a partition may have *misplaced* rows, whose
+//! keys belong to another one. TiDB prunes the partition from a query for only such keys, and
+//! returns nothing. Where rows are known to be missing, the walk repeats the query without pruning.
 
 use std::sync::Arc;
 
@@ -41,6 +45,8 @@ pub(crate) struct Walk {
     page_bytes: usize,
     /// How many rows like the last ones fit into `page_bytes`.
     page_rows: u64,
+    /// Whether a range that seems empty is searched for misplaced rows.
+    expects_misplaced_rows: bool,
 }
 
 /// The first rows of a query's result.
@@ -81,7 +87,12 @@ impl Walk {
             |column: &Column| matches!(column.ty.tp, tp::MEDIUM_BLOB | tp::LONG_BLOB | tp::JSON);
         let has_large_rows = scan.table.table.columns.iter().any(is_large);
         let page_rows = if has_large_rows { FIRST_PAGE_LARGE_ROWS } else { FIRST_PAGE_ROWS };
-        Walk { scan: Arc::new(scan), page_bytes: DEFAULT_PAGE_BYTES, page_rows }
+        Walk {
+            scan: Arc::new(scan),
+            page_bytes: DEFAULT_PAGE_BYTES,
+            page_rows,
+            expects_misplaced_rows: false,
+        }
     }
 
     /// Sets the memory that a page should take. It takes at most twice as much, plus two rows.
@@ -93,6 +104,11 @@ impl Walk {
     pub(crate) fn with_typed_json(mut self, columns: &[usize]) -> Self {
         Arc::make_mut(&mut self.scan).typed_json = columns.to_vec();
         self
+    }
+
+    /// From now on, scans the whole partition before a range is taken to be empty.
+    pub(crate) fn expect_misplaced_rows(&mut self) {
+        self.expects_misplaced_rows = true;
     }
 
     /// Lets the next page have as many rows as `other`, which has the same rows on another side.
@@ -166,9 +182,18 @@ impl Walk {
         part.through = Some(bound);
         let max_rows = max_rows.min(2 * self.page_rows);
         loop {
-            let select = self.scan.select_rows(&self.condition(side, &part).await?);
-            let sql = format!("{select} LIMIT {}", max_rows + 1);
-            let Fetched { rows, bytes, is_cut } = self.fetch(side, sql).await?;
+            let condition = self.condition(side, &part).await?;
+            let query = |scan: &Scan, condition: &str| {
+                format!("{} LIMIT {}", scan.select_rows(condition), max_rows + 1)
+            };
+            let mut fetched = self.fetch(side, query(&self.scan, &condition)).await?;
+            // The range has at least the row of its bound.
+            if fetched.rows.is_empty()
+                && let Some(condition) = self.scan.without_pruning(&condition)
+            {
+                fetched = self.fetch(side, query(&self.scan, &condition)).await?;
+            }
+            let Fetched { rows, bytes, is_cut } = fetched;
             if !is_cut && rows.len() as u64 <= max_rows {
                 return Ok(Page::of(range, rows, bytes, part.through));
             }
@@ -205,11 +230,19 @@ impl Walk {
         count: u64,
     ) -> Result<Option<Bound>, Error> {
         let key = &self.scan.key;
-        let keys = self.scan.select(&key.names(), &self.condition(side, range).await?);
         let list = key.select_list().join(", ");
         let order = key.order("DESC");
-        let sql = format!("SELECT {list} FROM ({keys} LIMIT {count}) t {order} LIMIT 1");
-        Ok(self.scan.fetch_keys(side, sql).await?.pop())
+        let condition = self.condition(side, range).await?;
+        let unpruned =
+            self.scan.without_pruning(&condition).filter(|_| self.expects_misplaced_rows);
+        for condition in [Some(condition), unpruned].into_iter().flatten() {
+            let keys = self.scan.select(&key.names(), &condition);
+            let sql = format!("SELECT {list} FROM ({keys} LIMIT {count}) t {order} LIMIT 1");
+            if let Some(highest) = self.scan.fetch_keys(side, sql).await?.pop() {
+                return Ok(Some(highest));
+            }
+        }
+        Ok(None)
     }
 
     async fn condition(&self, side: &mut dyn Queries, range: &KeyRange) -> Result<String, Error> {
@@ -295,18 +328,38 @@ impl Walk {
     /// Checks that a whole walk has found `rows` rows. A key that changes on its way to us and
     /// back, as a text in a rare character set may, would make the walk skip some. A walk that has
     /// an [`Walk::integer_span`] is not checked, so it may cover a part of its table.
-    pub(crate) async fn expect_rows(&self, side: &mut dyn Queries, rows: u64) -> Result<(), Error> {
-        let Some(reader) = side.reader() else { return Ok(()) };
+    ///
+    /// Returns false, at most once, if the missing rows may be misplaced ones. The caller must then
+    /// discard the last page, and continue from its start.
+    pub(crate) async fn has_found_all(
+        &mut self,
+        side: &mut dyn Queries,
+        rows: u64,
+    ) -> Result<bool, Error> {
+        let Some(reader) = side.reader() else { return Ok(true) };
         if self.has_ordered_integers() {
-            return Ok(());
+            return Ok(true);
         }
         reader.prepare_for_scan().await?;
         let count = reader.fetch_number(&self.scan.select("COUNT(*)", "TRUE")).await?;
-        if count != rows {
-            let why = format!("its ranges have {rows} rows, but it has {count}");
-            return Err(self.scan.missed_rows(&why));
+        if count == rows {
+            return Ok(true);
         }
-        Ok(())
+        let may_be_misplaced = count > rows && !self.expects_misplaced_rows;
+        let Some(partition) = self.partition().filter(|_| may_be_misplaced) else {
+            return Err(self
+                .scan
+                .error(format!("its ranges have {rows} rows, but it has {count}")));
+        };
+        let TableRef { schema, table } = &self.scan.table;
+        tracing::warn!(
+            "the partition {partition} of {schema}.{} seems to have rows of other partitions, as \
+             after EXCHANGE PARTITION … WITHOUT VALIDATION. Reading them is slow, because each \
+             page scans the partition",
+            table.name
+        );
+        self.expect_misplaced_rows();
+        Ok(false)
     }
 }
 

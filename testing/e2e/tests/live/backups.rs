@@ -117,9 +117,16 @@ pub(crate) fn misplaced_rows_with_json(site: &mut Site) -> anyhow::Result<()> {
     )?;
     let folder = tempfile::tempdir()?;
     let backup = folder.path().join("backup").display().to_string();
-    let refusal = reparo(&["backup", "-live", &source.url(), "-out", &backup]).err();
-    let refusal = refusal.context("the backup has not noticed the row")?;
-    ensure!(refusal.to_string().contains("rows of other partitions into p1"), "{refusal}");
+    reparo(&["backup", "-live", &source.url(), "-db=misplaced", "-out", &backup])?;
+    let checksums = std::fs::read(Path::new(&backup).join("checksums.json"))?;
+    let checksums: serde_json::Value = serde_json::from_slice(&checksums)?;
+    ensure!(checksums["tables"][0]["rows"] == 1, "{checksums}");
+
+    let into = site.client(Target::Mysql);
+    let (live, url) = (source.url(), into.url());
+    reparo(&["restore", "-live", &live, "-db=misplaced", "-before=latest", "-into", &url])?;
+    let row = into.sql("SELECT id, JSON_TYPE(j->'$[0]') FROM misplaced.t")?;
+    ensure!(row == "5\tDOUBLE\n", "{row}");
     Ok(())
 }
 
