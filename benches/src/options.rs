@@ -107,6 +107,9 @@ pub(crate) struct Options {
     /// catch-up and tpcc.
     #[arg(long, value_name = "DIR")]
     pub(crate) original: Option<PathBuf>,
+    /// TiCDC's program cdc, for catch-up-ticdc and lag-ticdc.
+    #[arg(long, value_name = "PATH")]
+    pub(crate) ticdc: Option<PathBuf>,
     /// Round-trip times to the downstream in milliseconds, for tpcc, lag-far and far, or to the
     /// pump, for grpclarge. Ratios refer to the first one.
     #[arg(long, value_delimiter = ',', default_value = "0,20", value_parser = millis)]

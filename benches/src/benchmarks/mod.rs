@@ -140,6 +140,11 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "catch-up", run: lag::catch_up, baseline: None,
         about: "that cluster changes --num rows twice; our drainer and reparo, and those of \
                 --original, each apply this backlog to MariaDB" },
+    Benchmark { name: "catch-up-ticdc", run: lag::catch_up_ticdc, baseline: None,
+        about: "that cluster changes a table of --num rows, in one transaction, in bulk and with \
+                sysbench; a pump and a drainer, and --ticdc, each apply these backlogs to MySQL" },
+    Benchmark { name: "lag-ticdc", run: lag::lag_ticdc, baseline: None,
+        about: "like lag-capture, into MySQL, compared with --ticdc" },
     Benchmark { name: "lag-far", run: lag::far, baseline: None,
         about: "like lag, with a drainer that has -c 1, at each --round-trip" },
     Benchmark { name: "tpcc", run: lag::tpcc, baseline: None,
@@ -209,12 +214,12 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "a drainer compares --num rows of that cluster with their replica; then a plain \
                 SELECT reads both" },
     Benchmark { name: "repair", run: repair::integer_key, baseline: None,
-        about: "a drainer copies and compares --num rows of that cluster under writes, mends ten, \
+        about: "a drainer copies and compares --num rows of that cluster under writes, repairs ten, \
                 is killed, and swaps a table beside a reader" },
     Benchmark { name: "repair-text", run: repair::text_key, baseline: None,
         about: "the same with a composite text key, in a table with partitions" },
     Benchmark { name: "repair-tables", run: repair::many_tables, baseline: None,
-        about: "a drainer mends --num tables of one row, and then copies them again" },
+        about: "a drainer repairs --num tables of one row, and then copies them again" },
 ];
 
 /// The benchmarks with these names, in this order.

@@ -82,7 +82,6 @@ impl Backlog {
     fn write(programs: &TidbPrograms, setup: Setup, rows: u64) -> anyhow::Result<Self> {
         let source = Source::start(programs, &setup)?;
         let client = source.cluster.client();
-        client.sql("SET GLOBAL tidb_enable_auto_analyze = 0")?;
         let after = source.cluster.now()?;
         insert_and_update(client, rows)?;
         // Both drainers finish all rows before they run a DDL.

@@ -2,12 +2,13 @@
 //!
 //! `site` runs the programs, `probe` writes rows and looks for them, and `bare_subscriber` shows
 //! how much of a capture's lag is TiKV's. `catch_up` and `tpcc` measure how fast a backlog is
-//! applied.
+//! applied, and `ticdc` compares both with TiCDC.
 
 mod bare_subscriber;
 mod catch_up;
 mod probe;
 mod site;
+mod ticdc;
 mod tpcc;
 
 use std::time::Duration;
@@ -17,16 +18,14 @@ use binlog_testkit::{TidbCluster, TidbPart};
 
 use self::bare_subscriber::BareSubscriber;
 pub(super) use self::catch_up::run as catch_up;
-use self::probe::{Load, Row};
-use self::site::{Setup, Site, tidb_programs};
+use self::probe::{Load, Row, duration, loads, with_millis};
+use self::site::{NO_AUTO_ANALYZE, Setup, Site, tidb_programs};
+pub(super) use self::ticdc::{catch_up as catch_up_ticdc, lag as lag_ticdc};
 pub(super) use self::tpcc::run as tpcc;
-use crate::latency::Percentiles;
 use crate::process::{Meter, Usage};
 use crate::report::Report;
 use crate::rpc;
 use crate::session::Session;
-
-const DEFAULT_DURATION: Duration = Duration::from_secs(10);
 
 /// One pump, three pumps, and last a TiDB without binlogs.
 pub(super) fn binlogs(session: &mut Session) -> anyhow::Result<Report> {
@@ -35,7 +34,10 @@ pub(super) fn binlogs(session: &mut Session) -> anyhow::Result<Report> {
     let ours = Setup::ours(session)?;
     let mut setups = vec![("one pump", ours.clone()), ("three pumps", Setup { pumps: 3, ..ours })];
     if let Some(dir) = &session.options.original {
-        setups.push(("the original, three pumps", Setup { pumps: 3, ..Setup::original(dir)? }));
+        setups.push((
+            "the Go implementation, three pumps",
+            Setup { pumps: 3, ..Setup::original(dir)? },
+        ));
     }
     for (label, setup) in setups {
         let site = Site::start(&programs, &setup)?;
@@ -47,6 +49,7 @@ pub(super) fn binlogs(session: &mut Session) -> anyhow::Result<Report> {
 
     let mut cluster = TidbCluster::without_tidb(&programs, false)?;
     cluster.start(TidbPart::Tidb)?;
+    cluster.client().sql(NO_AUTO_ANALYZE)?;
     probe::create_table(cluster.client())?;
     let meter = Meter::start(cluster.pid(TidbPart::Tidb))?;
     let [busy, _] = loads(session);
@@ -80,9 +83,7 @@ pub(super) fn capture(session: &mut Session) -> anyhow::Result<Report> {
 
 /// Adds the reports of the loads to the session, and returns that of the idle cluster.
 fn capture_at(session: &mut Session, site: &Site, interval: &str) -> anyhow::Result<Report> {
-    let set = format!("SET CONFIG tikv `cdc.min-ts-interval` = '{interval}'; SHOW WARNINGS");
-    let warnings = site.source.cluster.client().sql(&set)?;
-    ensure!(warnings.trim().is_empty(), "TiKV refuses cdc.min-ts-interval: {warnings}");
+    site.source.set_min_ts_interval(interval)?;
     let label = format!("cdc.min-ts-interval {interval}");
     let mut subscriber = BareSubscriber::start(&site.source.cluster)?;
     for load in loads(session) {
@@ -99,16 +100,6 @@ fn capture_at(session: &mut Session, site: &Site, interval: &str) -> anyhow::Res
     }
     drop(subscriber);
     idle("lag-capture", &label, site, duration(session))
-}
-
-fn duration(session: &Session) -> Duration {
-    session.options.duration.unwrap_or(DEFAULT_DURATION)
-}
-
-/// A busy and a quiet cluster. The quiet one gets more time, because it gives few samples.
-fn loads(session: &Session) -> [Load; 2] {
-    let busy = Load { per_second: 130, duration: duration(session), seed: session.options.seed };
-    [busy, Load { per_second: 1, duration: 3 * busy.duration, ..busy }]
 }
 
 struct Measurement {
@@ -138,11 +129,4 @@ fn idle(name: &'static str, label: &str, site: &Site, time: Duration) -> anyhow:
     let meters = site.meters()?;
     std::thread::sleep(time);
     Ok(meters.report(name, 0)?.with_note(format!("{label}, idle; cpu and peak of the drainer")))
-}
-
-fn with_millis(report: Report, what: &str, times: impl IntoIterator<Item = Duration>) -> Report {
-    let Percentiles { p50, p95, .. } = Percentiles::of(times);
-    report
-        .with(format!("{what} p50 ms"), p50 as f64 / 1000.0)
-        .with(format!("{what} p95 ms"), p95 as f64 / 1000.0)
 }

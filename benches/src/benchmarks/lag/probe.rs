@@ -13,6 +13,11 @@ use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection, Row as _};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
+use crate::latency::Percentiles;
+use crate::report::Report;
+use crate::session::Session;
+
+const DEFAULT_DURATION: Duration = Duration::from_secs(10);
 pub(super) const TABLE: &str = "sb.t";
 /// How often the downstream is polled while a row is missing. This is the resolution of the lag.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -31,6 +36,28 @@ impl fmt::Display for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "aiming at {}/s", self.per_second)
     }
+}
+
+pub(super) fn duration(session: &Session) -> Duration {
+    session.options.duration.unwrap_or(DEFAULT_DURATION)
+}
+
+/// A busy and a quiet cluster. The quiet one gets more time, because it gives few samples.
+pub(super) fn loads(session: &Session) -> [Load; 2] {
+    let busy = Load { per_second: 130, duration: duration(session), seed: session.options.seed };
+    [busy, Load { per_second: 1, duration: 3 * busy.duration, ..busy }]
+}
+
+/// Adds the median and the p95 of `times`.
+pub(super) fn with_millis(
+    report: Report,
+    what: &str,
+    times: impl IntoIterator<Item = Duration>,
+) -> Report {
+    let Percentiles { p50, p95, .. } = Percentiles::of(times);
+    report
+        .with(format!("{what} p50 ms"), p50 as f64 / 1000.0)
+        .with(format!("{what} p95 ms"), p95 as f64 / 1000.0)
 }
 
 /// The COMMIT of a row.
@@ -52,8 +79,7 @@ pub(super) struct Row {
 /// Creates the table, with a first row.
 pub(super) fn create_table(source: SqlClient) -> anyhow::Result<()> {
     source.sql(&format!(
-        "SET GLOBAL tidb_enable_auto_analyze = 0;
-         CREATE DATABASE sb;
+        "CREATE DATABASE sb;
          CREATE TABLE {TABLE} (id BIGINT PRIMARY KEY, c CHAR(128));
          INSERT INTO {TABLE} VALUES (0, '')"
     ))?;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf, absolute};
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use binlog_testkit::{
     FarServer, Mariadb, Process, SqlClient, SqlServer, TidbCluster, TidbPart, TidbPrograms,
     free_port,
@@ -17,6 +17,8 @@ use crate::report::Report;
 use crate::session::Session;
 
 const START_TIMEOUT: Duration = Duration::from_secs(600);
+/// An automatic ANALYZE would take CPU from the processes being measured.
+pub(super) const NO_AUTO_ANALYZE: &str = "SET GLOBAL tidb_enable_auto_analyze = 0";
 
 /// The programs of the real cluster.
 pub(super) fn tidb_programs() -> anyhow::Result<TidbPrograms> {
@@ -84,7 +86,16 @@ impl Source {
             source.pump_addresses.push(address);
         }
         source.cluster.start(TidbPart::Tidb)?;
+        source.cluster.client().sql(NO_AUTO_ANALYZE)?;
         Ok(source)
+    }
+
+    /// Sets how often TiKV sends resolved timestamps.
+    pub(super) fn set_min_ts_interval(&self, interval: &str) -> anyhow::Result<()> {
+        let set = format!("SET CONFIG tikv `cdc.min-ts-interval` = '{interval}'; SHOW WARNINGS");
+        let warnings = self.cluster.client().sql(&set)?;
+        ensure!(warnings.trim().is_empty(), "TiKV refuses cdc.min-ts-interval: {warnings}");
+        Ok(())
     }
 
     /// Starts a drainer for the changes after `after`. `syncer` configures the downstream, in TOML.
@@ -102,7 +113,7 @@ impl Source {
         self.start_node(&setup.drainer, name, &free_address(), &flags)
     }
 
-    fn start_node(
+    pub(super) fn start_node(
         &self,
         program: &Path,
         name: &str,
@@ -119,7 +130,7 @@ impl Source {
     }
 }
 
-fn free_address() -> String {
+pub(super) fn free_address() -> String {
     format!("127.0.0.1:{}", free_port())
 }
 
