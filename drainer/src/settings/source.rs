@@ -6,7 +6,7 @@ use std::time::Duration;
 use binlog_cli::{Login, ServerUrl, ServerUrlError, read_option_file};
 use binlog_replica_sync::SourceSettings;
 use binlog_sql_client::{MySqlDestination, SparePassword};
-use binlog_types::parse_retention;
+use binlog_types::{TlsConfig, parse_retention};
 
 use crate::error::{Error, refuse};
 use crate::settings::config::{Config, SourceConfig};
@@ -31,12 +31,23 @@ pub(crate) fn parse(
             ("compare-every", !config.compare_every.is_empty()),
             ("repair", config.repair),
         ];
-        return match flags.iter().find(|(_, is_set)| *is_set) {
-            Some((flag, _)) => refuse(format!(
+        if let Some((flag, _)) = flags.iter().find(|(_, is_set)| *is_set) {
+            return refuse(format!(
                 "-{flag} reads the tables of TiDB: add -source mysql://USER@HOST:PORT"
-            )),
-            None => Ok(None),
-        };
+            ));
+        }
+        // Not an error: the manual keeps the password in the file and passes the URL as a flag, and
+        // released drainers start with such a file even without the flag.
+        if !source.password.is_empty()
+            || !source.encrypted_password.is_empty()
+            || source.security != TlsConfig::default()
+        {
+            tracing::warn!(
+                "[source] is ignored because it has no url, so the drainer cannot copy, compare or \
+                 repair tables. Set url in [source], or add -source mysql://USER@HOST:PORT"
+            );
+        }
+        return Ok(None);
     }
     let conflicts = [
         (config.copy_anew && !config.copy, "-copy-anew restarts the initial load: add -copy"),

@@ -1,6 +1,9 @@
 //! The command line of `drainer`: help, checks and exit codes.
 
 use std::process::{Command, Output};
+use std::time::Duration;
+
+use binlog_testkit::Launch;
 
 use crate::site::Site;
 
@@ -63,6 +66,31 @@ fn exit_codes_tell_syntax_from_settings_and_failures() {
     }
 }
 
+#[test]
+fn a_source_section_without_a_url_is_reported_and_the_drainer_starts() {
+    for (section, warns) in [
+        ("", false),
+        ("[source]\npassword = 'secret'", true),
+        ("[source]\nencrypted_password = 'secret'", true),
+        ("[source.security]\nssl-ca = 'ca.pem'", true),
+    ] {
+        let site = Site::new();
+        site.cluster();
+        std::fs::write(site.path("drainer.toml"), section).unwrap();
+        let program = env!("CARGO_BIN_EXE_drainer");
+        let mut drainer = Launch::embedded(program, &site.path("cluster"), site.path("data"))
+            .path("-config", &site.path("drainer.toml"))
+            .path("-dest-path", &site.path("down.db"))
+            .flags(&["-dest-db-type=sqlite"])
+            .start(&[])
+            .unwrap();
+        drainer.wait_for_output("drainer starts", Duration::from_secs(60)).unwrap();
+        let log = drainer.output();
+        assert_eq!(log.contains("[source] is ignored"), warns, "{section}: {log}");
+        assert!(!log.contains("secret"), "{log}");
+    }
+}
+
 /// Two drainers with one name would overwrite each other's position in the registry.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_name_is_marked_as_long_as_its_drainer_lives() {
@@ -75,8 +103,7 @@ async fn a_name_is_marked_as_long_as_its_drainer_lives() {
     assert_eq!(lives.len(), 1);
     assert_eq!((lives[0].node_id.as_str(), &lives[0].host), ("drainer-1", &running.addr));
     let other = LeaseHolder { owner: "other".to_owned(), ..lives[0].clone() };
-    let taken =
-        registry.acquire_name(NodeKind::Drainer, other, std::time::Duration::from_secs(10)).await;
+    let taken = registry.acquire_name(NodeKind::Drainer, other, Duration::from_secs(10)).await;
     assert!(matches!(taken, Err(ClusterError::NameInUse { .. })), "{taken:?}");
     // The lease is not where the original's programs would list it.
     assert_eq!(registry.list_readable(NodeKind::Drainer).await.unwrap().len(), 1);
@@ -85,7 +112,7 @@ async fn a_name_is_marked_as_long_as_its_drainer_lives() {
     let registry_lock = std::fs::File::open(site.path("cluster/lock")).unwrap();
     registry_lock.lock().unwrap();
     let stopping = tokio::spawn(running.stop());
-    tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+    tokio::time::sleep(Duration::from_millis(500)).await;
     assert_eq!(registry.live_nodes(NodeKind::Drainer).await.unwrap(), lives);
     drop(registry_lock);
     stopping.await.unwrap();
