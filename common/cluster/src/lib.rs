@@ -37,7 +37,8 @@ pub use node::{Action, NodeKind, NodeState, NodeStatus, UnknownState, capture_se
 pub use oracle::Oracle;
 pub use pd::PdClient;
 pub use registry::{
-    Hold, Import, ImportTask, ImportWatch, LeaseHolder, Listing, NameLease, Registry,
+    Hold, Import, ImportTask, ImportWatch, LeaseHolder, Listing, NameLease, RESCUE_SERVICE,
+    Registry,
 };
 pub use running_node::RunningNode;
 pub use schema::{

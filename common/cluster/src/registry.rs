@@ -30,7 +30,7 @@ use tracing::warn;
 
 use crate::{Error, NodeKind, NodeStatus, TidbServer};
 
-pub use self::hold::Hold;
+pub use self::hold::{Hold, RESCUE_SERVICE};
 pub use self::import_watch::ImportWatch;
 pub use self::imports::{Import, ImportTask};
 pub use self::lease_holder::LeaseHolder;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use binlog_catalog::TableFilter;
 use binlog_catalog::names::QualifiedName;
+use binlog_cluster::RESCUE_SERVICE;
 use binlog_range::{Bounds, RangeFeed, RangeSettings, RunningPumps, Source};
 use binlog_snapshot::SnapshotReader;
 use binlog_sql_client::error_class::server_code;
@@ -13,7 +14,6 @@ use binlog_types::{CommitTs, Ts, local_time};
 
 use crate::settings::{GroupAnswers, RescueSettings};
 
-const GC_SERVICE: &str = "reparo-rescue";
 const HOLD_HOURS: u64 = 3;
 const ACCESS_DENIED: u32 = 1045;
 
@@ -80,7 +80,7 @@ impl Cluster {
         let pd = self.settings.range.cluster.pd().await.context(
             "cannot reach PD. Name it with -from pd://HOST:PORT, and give -ssl-ca if it needs TLS",
         )?;
-        let since = pd.keep_old_versions(GC_SERVICE, Duration::from_hours(HOLD_HOURS)).await?;
+        let since = pd.keep_old_versions(RESCUE_SERVICE, Duration::from_hours(HOLD_HOURS)).await?;
         let until = Ts::compose(pd.ts().await?.physical() + HOLD_HOURS * 3_600_000, 0);
         self.held = Some(HeldVersions { since, until });
         let since = match since {

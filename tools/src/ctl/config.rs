@@ -116,7 +116,7 @@ binlog_cli::settings! {
             /// For pumps and drainers: also list nodes that are offline.
             show_offline_nodes: bool = switch(),
             /// For offline-pump: do not wait for drainers. They lose the binlogs that they have not
-            /// read. For release: also release other users' holds.
+            /// read. For release: also release other users' holds, and a rescue's.
             force: bool = switch(),
             /// For skip: the transaction or DDL.
             commit_ts: String = text("COMMIT_TS"),

@@ -37,7 +37,7 @@ fn main_flags(command: &str) -> &'static [Entry] {
             ("-for DURATION", "How long. Default: 24h."),
             ("-pause-drainers", "Also stop the replication."),
         ],
-        "release" => &[FROM, ("-force", "Also release other users' holds.")],
+        "release" => &[FROM, ("-force", "Also release other users' holds, and a rescue's.")],
         "generate_meta" => &[FROM, ("-data-dir DIR", "The directory of the savepoint file.")],
         "encrypt" => &[("-text -", "Read the password from standard input.")],
         _ => &[FROM, NODE],

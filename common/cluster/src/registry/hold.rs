@@ -13,6 +13,10 @@ use crate::Error;
 
 pub(super) const ENTRY: &str = "hold";
 
+/// The name of the service safe point in PD with which `reparo rescue` holds back TiKV's GC. All
+/// rescues share it, and it is not part of the [`Hold`].
+pub const RESCUE_SERVICE: &str = "reparo-rescue";
+
 /// While a hold is active, no pump deletes binlogs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
