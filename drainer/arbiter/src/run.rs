@@ -24,6 +24,8 @@ use crate::topic::Topic;
 
 /// How many batches may wait between the reader and the sink.
 const MAX_WAITING_BATCHES: usize = 4;
+/// How long the applier may take to save its checkpoint after another task has failed.
+const APPLY_GRACE: Duration = Duration::from_secs(30);
 
 const APPLY: &str = "apply";
 
@@ -35,12 +37,28 @@ pub(crate) async fn run(settings: Settings, stop: CancellationToken) -> Result<(
     let mut tasks = Supervisor::new(Error::TaskCrashed);
     serve_metrics(&settings, &metrics, &mut tasks).await?;
     tasks.spawn_fallible(APPLY, lock_and_apply(settings, metrics, stop.clone()));
-    tokio::select! {
+    supervise(tasks, &stop, APPLY_GRACE).await
+}
+
+/// Waits for `stop` or a failure, and then for the applier. After a failure, that wait is limited
+/// to `grace`, so that the arbiter exits and can be restarted even if the downstream hangs.
+async fn supervise(
+    mut tasks: Supervisor<Error>,
+    stop: &CancellationToken,
+    grace: Duration,
+) -> Result<(), Error> {
+    let limit = tokio::select! {
         biased;
-        () = stop.cancelled() => {}
-        _ = tasks.wait_for_failure() => stop.cancel(),
+        () = stop.cancelled() => Duration::MAX,
+        _ = tasks.wait_for_failure() => grace,
+    };
+    stop.cancel();
+    if !tasks.join(APPLY, limit).await {
+        tracing::warn!(
+            "stopping before the downstream has applied all messages that were read; the next \
+             start resumes from the checkpoint"
+        );
     }
-    tasks.join(APPLY, Duration::MAX).await;
     tasks.finish().await
 }
 
@@ -146,4 +164,39 @@ async fn serve_metrics(
         binlog_cli::serve_http(listener, Handshake::default(), router, CancellationToken::new()),
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+
+    const GRACE: Duration = Duration::from_millis(1);
+
+    #[tokio::test]
+    async fn a_hung_applier_does_not_keep_a_failed_arbiter_alive() {
+        let mut tasks = Supervisor::new(Error::TaskCrashed);
+        tasks.spawn(APPLY, pending());
+        tasks.spawn("serve", ready(()));
+        let stop = CancellationToken::new();
+        let result = timeout(Duration::from_secs(10), supervise(tasks, &stop, GRACE)).await;
+        assert!(matches!(result, Ok(Err(Error::TaskCrashed("serve")))), "{result:?}");
+        assert!(stop.is_cancelled());
+    }
+
+    #[tokio::test]
+    async fn a_requested_stop_waits_for_a_slow_applier() {
+        let mut tasks = Supervisor::new(Error::TaskCrashed);
+        tasks.spawn_fallible(APPLY, async {
+            sleep(GRACE * 50).await;
+            Err(Error::Locked { topic: String::new() })
+        });
+        let stop = CancellationToken::new();
+        stop.cancel();
+        let result = supervise(tasks, &stop, GRACE).await;
+        assert!(matches!(result, Err(Error::Locked { .. })), "{result:?}");
+    }
 }
