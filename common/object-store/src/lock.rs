@@ -78,24 +78,27 @@ impl WriterLock {
     /// Checks that this process is still the only writer. Call it before each upload.
     ///
     /// # Errors
-    /// [`Error::Locked`] if another process has taken the lock. Otherwise the reason why the lock
-    /// was not renewed in time.
+    /// [`Error::Locked`] if another process has taken the lock, and [`Error::Local`] if the renewal
+    /// task has crashed. Otherwise the reason why the lock was not renewed in time.
     pub fn check(&self) -> Result<(), Error> {
-        let State { renewed_at, failure } = self.holder.state.lock().clone();
-        if let Some(error @ Error::Locked { .. }) = failure {
-            return Err(error);
+        // Read this first: the task also ends after it has recorded the loss of the lock.
+        let has_ended = self.renewals.is_finished();
+        match self.holder.check() {
+            lost @ Err(Error::Locked { .. }) => lost,
+            // The error must not be transient, or the caller would wait for a renewal forever.
+            _ if has_ended => Err(Error::Local(format!(
+                "the task that renews the lock on {} has crashed, which is a defect",
+                self.holder.url
+            ))),
+            result => result,
         }
-        if renewed_at.elapsed() < VALID_FOR {
-            return Ok(());
-        }
-        Err(failure.unwrap_or_else(|| self.holder.unavailable("the store does not answer")))
     }
 }
 
 impl Drop for WriterLock {
     fn drop(&mut self) {
         self.renewals.abort();
-        if self.check().is_ok() {
+        if self.holder.check().is_ok() {
             let holder = Arc::clone(&self.holder);
             // If this fails, the next owner has to wait.
             let _ = request::run(async move {
@@ -106,6 +109,17 @@ impl Drop for WriterLock {
 }
 
 impl Holder {
+    fn check(&self) -> Result<(), Error> {
+        let State { renewed_at, failure } = self.state.lock().clone();
+        if let Some(error @ Error::Locked { .. }) = failure {
+            return Err(error);
+        }
+        if renewed_at.elapsed() < VALID_FOR {
+            return Ok(());
+        }
+        Err(failure.unwrap_or_else(|| self.unavailable("the store does not answer")))
+    }
+
     async fn take(&self) -> Result<UpdateVersion, Error> {
         let mut first_seen: Option<(UpdateVersion, Instant)> = None;
         for _ in 0..2 * TAKEOVER_AFTER.as_millis() / POLL_INTERVAL.as_millis() {
@@ -242,5 +256,28 @@ impl Holder {
 
     fn unavailable(&self, reason: &str) -> Error {
         Error::Unavailable { action: "lock", url: self.url.clone(), reason: reason.to_owned() }
+    }
+}
+
+#[cfg(all(test, feature = "s3"))]
+mod tests {
+    use binlog_testkit::{S3Server, wait_until};
+
+    use super::*;
+    use crate::Bucket;
+
+    #[test]
+    fn a_crash_of_the_renewal_is_a_permanent_error_and_the_lock_is_still_released() {
+        let server = S3Server::start();
+        let bucket = Bucket::open(&server.url("x").parse().unwrap()).unwrap();
+        let mut lock = bucket.lock("me").unwrap();
+        lock.check().unwrap();
+        lock.renewals.abort();
+        lock.renewals = request::spawn(async { panic!("a bug in the renewal") }).unwrap();
+        assert!(wait_until(TAKEOVER_AFTER, || lock.renewals.is_finished()));
+        let error = lock.check().unwrap_err();
+        assert!(!error.is_transient() && error.to_string().contains("has crashed"), "{error}");
+        drop(lock);
+        assert!(!server.dir().join("x/.lock").exists());
     }
 }
