@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_testkit::{Launch, free_port};
+use binlog_testkit::{FakeCluster, Launch, free_port};
 
 use crate::site::Site;
 
@@ -41,4 +41,25 @@ async fn a_panic_in_any_task_stops_the_drainer() {
         assert_eq!(status.code(), Some(2), "{task}: {log}");
         assert!(log.contains(&format!("the drainer's {task} task has crashed")), "{task}: {log}");
     }
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn a_panic_in_replica_maintenance_stops_the_drainer() {
+    let site = Site::new();
+    let cluster = FakeCluster::start().unwrap();
+    let mut drainer =
+        Launch::with_pd(env!("CARGO_BIN_EXE_drainer"), &cluster.url(), site.path("data"))
+            .path("-dest-path", &site.path("down.db"))
+            // Without -copy, the drainer starts although the upstream is down.
+            .flags(&[
+                "-dest-db-type=sqlite",
+                &format!("-source=mysql://u@127.0.0.1:{}", free_port()),
+            ])
+            .start(&[("BINLOG_TEST_PANIC_IN_TASK", "upkeep")])
+            .unwrap();
+    let status = drainer.wait(PATIENCE).unwrap();
+    let log = drainer.output();
+    assert_eq!(status.code(), Some(2), "{log}");
+    assert!(log.contains("the drainer's upkeep task has crashed"), "{log}");
 }

@@ -156,4 +156,28 @@ mod tests {
         holds.follow_leases().await.unwrap();
         assert_eq!(held_at(), None);
     }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_renewal_that_has_ended_is_restarted() {
+        let cluster = FakeCluster::without_etcd().unwrap();
+        let pd = PdClient::connect(&[cluster.url()], &TlsConfig::default()).await.unwrap();
+        let holds = GcHolds::new(pd, "test".to_owned());
+        // Connect on this runtime, so that only the renewal runs on the other one.
+        holds.follow_leases().await.unwrap();
+        // The end of its runtime ends the renewal task, as a panic would.
+        let _hold = tokio::task::block_in_place(|| {
+            let runtime = tokio::runtime::Runtime::new().unwrap();
+            runtime.block_on(holds.hold(CommitTs::new(20))).unwrap()
+        });
+        let is_renewing = async || {
+            let safe_point = holds.safe_point.lock().await;
+            matches!(&*safe_point, SafePoint::Held { renewal, .. } if renewal.is_renewing())
+        };
+        assert!(!is_renewing().await);
+        cluster.expire_service_safe_points();
+
+        holds.follow_leases().await.unwrap();
+        assert!(is_renewing().await);
+        assert_eq!(cluster.service_safe_points().get("test"), Some(&Ts::new(20)));
+    }
 }
