@@ -64,6 +64,8 @@ struct Claims {
     /// Canceled once the drainer has stopped writing, after which another process may take the
     /// lease on its name.
     release_name: CancellationToken,
+    /// Canceled when the task that holds the name lease has ended, for any reason.
+    lease_ended: CancellationToken,
     /// Held until the drainer has stopped.
     _directories: Vec<DirLock>,
 }
@@ -134,8 +136,11 @@ impl Drainer {
             .map_err(Error::cluster("take this node's name"))?;
         let release_name = CancellationToken::new();
         let mut tasks = Supervisor::new(Error::TaskPanicked);
-        tasks.spawn_fallible(NAME_LEASE, registrar::hold_name(release_name.clone(), lease));
-        let claims = Claims { release_name, _directories: directories };
+        let lease_ended = CancellationToken::new();
+        let holding =
+            registrar::hold_name(release_name.clone(), lease, lease_ended.clone().drop_guard());
+        tasks.spawn_fallible(NAME_LEASE, holding);
+        let claims = Claims { release_name, lease_ended, _directories: directories };
         // Read the checkpoint only after acquiring the name lease. Until then, another drainer with
         // this node ID may change it.
         let opened = match open_sink(&context).await {
@@ -258,10 +263,7 @@ impl Drainer {
             task = self.tasks.wait_for_failure() => Some(task),
         };
         if failed_task == Some(NAME_LEASE) {
-            // Another drainer may now be writing to the downstream, so stop immediately, as in a
-            // crash, without any further writes.
-            let stops = |error: &Error| tracing::error!(%error, "the drainer stops at once");
-            return (self.tasks.finish().await.inspect_err(stops), StopCause::Failure);
+            return (self.stop_at_once().await, StopCause::Failure);
         }
         if let Some(error) = self.tasks.error() {
             let kind = match error {
@@ -276,10 +278,39 @@ impl Drainer {
         (self.stop().await, cause)
     }
 
+    /// Stops after the loss of the name lease. Another drainer may now be writing to the
+    /// downstream, so this one stops as in a crash, without any further writes.
+    async fn stop_at_once(&mut self) -> Result<(), Error> {
+        let stops = |error: &Error| tracing::error!(%error, "the drainer stops at once");
+        self.tasks.finish().await.inspect_err(stops)
+    }
+
     /// Stops in this order: fetching ends, fetched events are applied and the checkpoint is saved,
     /// the registry is updated, and the port closes.
     async fn stop(mut self) -> Result<(), Error> {
         self.context.stop.cancel();
+        // A slow downstream can delay the last writes for longer than the lease lasts.
+        let lease_ended = self.claims.lease_ended.clone();
+        if lease_ended.run_until_cancelled(Box::pin(self.finish_writing())).await.is_none() {
+            self.tasks.join(NAME_LEASE, CLOSE_TIMEOUT).await;
+            return self.stop_at_once().await;
+        }
+        self.tasks.abort(DISCOVERY);
+        self.claims.release_name.cancel();
+        self.tasks.join(NAME_LEASE, CLOSE_TIMEOUT).await;
+        self.stop_serving.cancel();
+        self.tasks.join(SERVE, CLOSE_TIMEOUT).await;
+        tracing::info!(
+            state = %self.context.node.state(),
+            checkpoint = %self.context.checkpoint(),
+            "drainer has stopped"
+        );
+        self.tasks.finish().await
+    }
+
+    /// The steps of [`Self::stop`] that write to the downstream or the registry, and therefore need
+    /// the name lease. Dropping the future aborts the task that it is waiting for.
+    async fn finish_writing(&mut self) {
         if let Err(error) = registrar::publish(&self.context).await {
             tracing::warn!(%error, "cannot write to the registry that this drainer is stopping");
         }
@@ -309,17 +340,6 @@ impl Drainer {
             );
         }
         self.tasks.join(ACTION_LOG, CLOSE_TIMEOUT).await;
-        self.tasks.abort(DISCOVERY);
-        self.claims.release_name.cancel();
-        self.tasks.join(NAME_LEASE, CLOSE_TIMEOUT).await;
-        self.stop_serving.cancel();
-        self.tasks.join(SERVE, CLOSE_TIMEOUT).await;
-        tracing::info!(
-            state = %self.context.node.state(),
-            checkpoint = %self.context.checkpoint(),
-            "drainer has stopped"
-        );
-        self.tasks.finish().await
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use binlog_cli::hostname;
 use binlog_cluster::{LeaseHolder, NameLease, NodeKind, NodeState, NodeStatus, RunningNode};
 use binlog_types::{ClockHandle, CommitTs, Doubt, DoubtCause, NodeId};
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::Error;
 use crate::cluster::Cluster;
@@ -136,13 +136,14 @@ async fn own_entry(context: &Context) -> Result<Option<NodeStatus>, Error> {
 }
 
 /// Holds the name lease until `release` is canceled. The drainer must not write to the downstream
-/// after that.
+/// after that. `_ended` is dropped when the task ends, even if it panics.
 ///
 /// # Errors
 /// [`Error::NameTaken`] if the lease has expired and another process has acquired it.
 pub(crate) async fn hold_name(
     release: CancellationToken,
     mut lease: NameLease,
+    _ended: DropGuard,
 ) -> Result<(), Error> {
     lease.hold(release.cancelled()).await.map_err(Error::NameTaken)
 }

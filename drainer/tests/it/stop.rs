@@ -1,9 +1,13 @@
-//! A drainer that is told to stop while its destination restarts.
+//! Faults that occur while a drainer stops.
 
 use std::time::Duration;
 
-use binlog_drainer::Error;
-use binlog_testkit::Mariadb;
+use binlog_cluster::{LeaseHolder, NodeKind, NodeState, Registry};
+use binlog_drainer::{Config, Drainer, Error};
+use binlog_testkit::{FakeCluster, Mariadb, eventually};
+use binlog_types::{CommitTs, TlsConfig};
+use sqlx::Connection as _;
+use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 
 use crate::site::Site;
 
@@ -37,4 +41,38 @@ async fn a_drainer_that_stops_does_not_start_again_after_a_failover() {
         matches!(&result, Err(Error::ApplyFailed { source, .. }) if source.may_have_lost_rows()),
         "{result:?}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a server: ./dev test --all"]
+async fn a_drainer_that_loses_its_name_while_it_stops_writes_nothing_more() {
+    let site = Site::new();
+    let mut cluster = FakeCluster::start().unwrap();
+    let registry = Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
+    let config = Config {
+        cluster_dir: String::new(),
+        pd_urls: vec![cluster.url()],
+        initial_commit_ts: None,
+        ..site.config()
+    };
+    let drainer = Drainer::start(config).await.unwrap();
+    let id = drainer.node_id().clone();
+    let state = async || registry.get(NodeKind::Drainer, &id).await.unwrap().unwrap().state;
+    eventually("no checkpoint", async || drainer.checkpoint() > CommitTs::ZERO).await;
+
+    // A lock in the downstream blocks the last checkpoint.
+    let options = SqliteConnectOptions::new().filename(site.path("down.db"));
+    let mut blocker = SqliteConnection::connect_with(&options).await.unwrap();
+    sqlx::query("BEGIN IMMEDIATE").execute(&mut blocker).await.unwrap();
+    let stopping = tokio::spawn(drainer.run_until(std::future::ready(())));
+    eventually("the drainer does not stop", async || state().await == NodeState::Pausing).await;
+
+    let holder = registry.live_nodes(NodeKind::Drainer).await.unwrap().remove(0);
+    cluster.etcd().unwrap().expire_leases().await.unwrap();
+    let other = LeaseHolder { owner: "other".to_owned(), host: "127.0.0.1:2".to_owned(), ..holder };
+    let _lease =
+        registry.acquire_name(NodeKind::Drainer, other, Duration::from_secs(60)).await.unwrap();
+    let ended = tokio::time::timeout(Duration::from_secs(20), stopping).await;
+    assert!(matches!(ended, Ok(Ok(Err(Error::NameTaken(_))))), "{ended:?}");
+    assert_eq!(state().await, NodeState::Pausing, "the entry belongs to the other drainer now");
 }
