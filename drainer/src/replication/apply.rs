@@ -83,7 +83,7 @@ impl Applier {
             has_slow_submission: false,
             start_position,
             reported_gaps: HashSet::new(),
-            imports: ImportCursor::default(),
+            imports: ImportCursor::resuming_at(saved.commit_ts),
         }
     }
 

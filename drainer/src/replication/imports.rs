@@ -67,6 +67,8 @@ fn writes_binlog_files(context: &Context) -> bool {
 /// Merges the known imports into the stream.
 #[derive(Debug, Default)]
 pub(super) struct ImportCursor {
+    /// The checkpoint from which this run has resumed.
+    resumed_at: CommitTs,
     /// The position at which the file output last waited for the registry.
     checked_through: CommitTs,
     /// The end of each closed import whose suspect flags have all been raised.
@@ -78,6 +80,10 @@ pub(super) struct ImportCursor {
 }
 
 impl ImportCursor {
+    pub(super) fn resuming_at(checkpoint: CommitTs) -> Self {
+        ImportCursor { resumed_at: checkpoint, ..ImportCursor::default() }
+    }
+
     /// Waits until all imports that must precede the events of `batches` are known. Returns false
     /// if the drainer stops first.
     pub(super) async fn wait(&mut self, context: &Context, batches: &[EventBatch]) -> bool {
@@ -111,7 +117,8 @@ impl ImportCursor {
         true
     }
 
-    /// Flags the selected tables of the imports up to the end of `batches`. Returns the new flags.
+    /// Flags the selected tables of the imports up to the end of `batches`. Returns the flags that
+    /// are new to this run, even if an earlier run has raised them: the MySQL binlog must halt.
     pub(super) fn advance(
         &mut self,
         context: &Context,
@@ -140,9 +147,14 @@ impl ImportCursor {
                 // cleared it.
                 if known_end.is_none() {
                     let has_missed_move = doubt.since < self.last_move && !task.is_restore();
-                    let doubt = if has_missed_move { widened(&doubt) } else { doubt };
-                    doubts.add(doubt.clone());
-                    new.push(doubt);
+                    let flag = if has_missed_move { widened(&doubt) } else { doubt.clone() };
+                    // The same goes for a flag of an earlier run, unless the import has continued
+                    // beyond that run's checkpoint.
+                    if end > self.resumed_at || !doubts.has_raised_import(&doubt) {
+                        doubts.add(flag.clone());
+                        doubts.note_raised_import(&doubt);
+                    }
+                    new.push(flag);
                 }
             }
             if !import.is_open() && end <= range.through {

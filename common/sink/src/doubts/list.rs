@@ -4,7 +4,7 @@
 
 mod quarantine;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use binlog_catalog::meta::job_type;
@@ -24,6 +24,11 @@ const DROPPED_RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
 /// How many repeated suspect flags to remember. Only the flags ahead of the last applied DDL
 /// matter.
 const MAX_REPEATS: usize = 1000;
+/// How many import flags to remember. A forgotten one can only be raised again.
+const MAX_RAISED_IMPORTS: usize = 256;
+
+/// The import flags that have been raised, each with its original commit_ts and table name.
+pub(super) type RaisedImports = BTreeSet<(CommitTs, String)>;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -34,11 +39,14 @@ pub(super) struct List {
     /// them again.
     #[serde(skip)]
     repeats: VecDeque<Entry>,
+    /// Saved in a separate field of the same document, which earlier releases ignore.
+    #[serde(skip)]
+    pub(super) raised_imports: RaisedImports,
 }
 
 impl PartialEq for List {
     fn eq(&self, other: &Self) -> bool {
-        self.entries == other.entries
+        self.entries == other.entries && self.raised_imports == other.raised_imports
     }
 }
 
@@ -223,6 +231,13 @@ impl List {
             entry = Entry::new(Doubt::about_all(entry.doubt.since, entry.doubt.cause, reason));
         }
         self.add_entry(entry);
+    }
+
+    pub(super) fn note_raised_import(&mut self, doubt: &Doubt) {
+        self.raised_imports.insert((doubt.since, doubt.name()));
+        if self.raised_imports.len() > MAX_RAISED_IMPORTS {
+            self.raised_imports.pop_first();
+        }
     }
 
     fn has_duplicate_of(&self, entry: &Entry) -> bool {

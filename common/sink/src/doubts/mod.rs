@@ -258,6 +258,17 @@ impl Doubts {
         lock(&self.0.list).add(doubt);
     }
 
+    /// Records that the caller has flagged the tables of `doubt`, which comes from an import in the
+    /// registry. The record is saved with the flags, and remains when the flag moves or is cleared.
+    pub fn note_raised_import(&self, doubt: &Doubt) {
+        lock(&self.0.list).note_raised_import(doubt);
+    }
+
+    /// Whether this or an earlier run has passed `doubt` to [`Doubts::note_raised_import`].
+    pub fn has_raised_import(&self, doubt: &Doubt) -> bool {
+        lock(&self.0.list).raised_imports.contains(&(doubt.since, doubt.name()))
+    }
+
     /// Tells a file sink that the cause of `doubt`, a gap or an import, extends `through` this
     /// commit_ts. The list cannot provide this, because it keeps only the first flag for each
     /// cause.

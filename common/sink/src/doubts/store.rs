@@ -7,7 +7,7 @@ use binlog_sql_client::{Destination, OwnTable, Session};
 use binlog_types::ClusterId;
 use serde::{Deserialize, Serialize};
 
-use super::list::List;
+use super::list::{List, RaisedImports};
 use crate::Error;
 
 /// The version of the format while a table is quarantined. A program that knows only the first one
@@ -32,6 +32,8 @@ pub(crate) enum Place {
 struct Saved<T> {
     version: u32,
     doubts: T,
+    #[serde(default, skip_serializing_if = "RaisedImports::is_empty")]
+    raised_imports: RaisedImports,
 }
 
 pub(super) fn parse(text: &str) -> Result<List, String> {
@@ -43,7 +45,9 @@ pub(super) fn parse(text: &str) -> Result<List, String> {
             saved.version
         ));
     }
-    serde_json::from_value(saved.doubts).map_err(|error| error.to_string())
+    let mut list: List = serde_json::from_value(saved.doubts).map_err(|error| error.to_string())?;
+    list.raised_imports = saved.raised_imports;
+    Ok(list)
 }
 
 fn own_table<'a>(schema: &'a str, name: &'a str) -> OwnTable<'a> {
@@ -84,7 +88,8 @@ impl Place {
 
     pub(super) async fn write(&self, list: &List) -> Result<(), Error> {
         let version = if list.has_quarantined_tables() { VERSION } else { FIRST_VERSION };
-        let text = serde_json::to_string(&Saved { version, doubts: list });
+        let raised_imports = list.raised_imports.clone();
+        let text = serde_json::to_string(&Saved { version, doubts: list, raised_imports });
         let text = text.map_err(|error| self.error(error.to_string()))?;
         match self {
             Place::File(path) => binlog_fs::replace_shared_file(path, text.as_bytes())

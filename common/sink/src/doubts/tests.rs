@@ -310,3 +310,25 @@ fn an_outdated_table_is_no_doubt_until_a_new_one_gets_its_name() {
     doubts.follow(&ddl(30, vec![SchemaChange::CreateTable(table(3, "a"))]));
     assert_eq!(names(&doubts), ["d.a"]);
 }
+
+#[tokio::test]
+async fn a_raised_import_is_remembered_after_its_flag_is_cleared() {
+    let frozen = include_str!("../../../../testdata/formats/doubts-1-imports.json").trim_end();
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("doubts.json");
+    let imported = doubt("a", DoubtCause::Import);
+    let [first, second] = [(); 2].map(|()| Doubts::default());
+    first.open(Place::File(path.clone())).await.unwrap();
+    first.add(imported.clone());
+    first.note_raised_import(&imported);
+    assert!(first.trust("d.a"));
+    first.save().await.unwrap();
+    assert_eq!(std::fs::read_to_string(&path).unwrap(), frozen);
+
+    second.open(Place::File(path)).await.unwrap();
+    assert!(second.has_raised_import(&imported) && second.list().is_empty());
+    assert!(!second.has_raised_import(&doubt("b", DoubtCause::Import)));
+    let later = |since| Doubt::new(("d", "a"), CommitTs::new(since), DoubtCause::Import, "why");
+    (11..1000).for_each(|since| second.note_raised_import(&later(since)));
+    assert!(second.has_raised_import(&later(999)) && !second.has_raised_import(&imported));
+}

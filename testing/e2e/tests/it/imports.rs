@@ -10,7 +10,7 @@ use binlog_cluster::{ImportTask, Registry};
 use binlog_e2e::{StandIn, program};
 use binlog_formats::files::Archive;
 use binlog_proto::binlog::PrewriteValue;
-use binlog_testkit::{BinlogServer, Mariadb};
+use binlog_testkit::{BinlogServer, Mariadb, Replica};
 use binlog_types::{CommitTs, Range, TlsConfig};
 use prost::Message as _;
 use rustix::process::Signal;
@@ -255,6 +255,47 @@ fn an_import_that_is_noted_after_a_rename_flags_all_tables() -> Result<()> {
         registry.note_imports(vec![task], imported_at, imported_at).await
     })?;
     replica.wait_for_status(|status| status["TablesInDoubt"][0]["table"] == "*.*")
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn a_restart_does_not_raise_the_cleared_flag_of_an_import_again() -> Result<()> {
+    let tidb = StandIn::start()?;
+    let mut replica = tidb.replica(None)?;
+    // With this interval, a restarted drainer looks back for an hour.
+    let flags = ["-detect-interval=3600", &format!("-initial-commit-ts={}", tidb.now())];
+    replica.start(&flags)?;
+    tidb.sql("CREATE DATABASE shop")?;
+    let cleared = create(&tidb, "shop.staging")?;
+    let missed = create(&tidb, "shop.other")?;
+    let imported_at = CommitTs::from(tidb.now());
+    let note_import = |table: i64| {
+        let task = serde_json::from_value(format!("ingestion/{table}/5c2f").into())?;
+        tokio::runtime::Runtime::new()?.block_on(async {
+            let registry = Registry::etcd(&[tidb.pd_url()], &TlsConfig::default()).await?;
+            registry.note_imports(vec![task], imported_at, imported_at).await?;
+            anyhow::Ok(())
+        })
+    };
+    // The rename makes the drainer read the registry, and saves a checkpoint.
+    let expect_after_rename = |replica: &Replica, names: &str, flagged: &str| {
+        tidb.sql(&format!("RENAME TABLE {names}"))?;
+        let renamed_at = tidb.last_commit().raw();
+        replica.wait_for_status(|status| status["LastTS"].as_u64() >= Some(renamed_at))?;
+        let status: serde_json::Value = serde_json::from_str(&replica.http("GET", "/status")?)?;
+        let doubts = status["TablesInDoubt"].as_array().into_iter().flatten();
+        let tables = Vec::from_iter(doubts.filter_map(|doubt| doubt["table"].as_str()));
+        ensure!(tables == [flagged], "{status}");
+        Ok(())
+    };
+    note_import(cleared)?;
+    expect_after_rename(&replica, "shop.staging TO shop.live", "shop.live")?;
+    replica.ctl("trust -table shop.live", 0)?;
+    replica.kill9();
+
+    note_import(missed)?;
+    replica.start(&flags)?;
+    expect_after_rename(&replica, "shop.live TO shop.items", "shop.other")
 }
 
 #[test]
