@@ -259,25 +259,29 @@ impl Holder {
     }
 }
 
-#[cfg(all(test, feature = "s3"))]
+#[cfg(test)]
 mod tests {
-    use binlog_testkit::{S3Server, wait_until};
+    use object_store::memory::InMemory;
 
     use super::*;
-    use crate::Bucket;
 
-    #[test]
-    fn a_crash_of_the_renewal_is_a_permanent_error_and_the_lock_is_still_released() {
-        let server = S3Server::start();
-        let bucket = Bucket::open(&server.url("x").parse().unwrap()).unwrap();
-        let mut lock = bucket.lock("me").unwrap();
+    #[tokio::test]
+    async fn a_crash_of_the_renewal_is_a_permanent_error_and_the_lock_is_still_released() {
+        let url = "s3://binlog/x".to_owned();
+        let store = Arc::new(InMemory::new());
+        let object = ObjectHandle { store, path: LOCK_NAME.into(), url: url.clone() };
+        // Only S3's answers are classified as `NotFound`, so take over an existing lock.
+        object.put("me\nan earlier token\n".into(), PutMode::Create).await.unwrap();
+        let mut lock = WriterLock::take(object.clone(), url, "me").unwrap();
         lock.check().unwrap();
         lock.renewals.abort();
         lock.renewals = request::spawn(async { panic!("a bug in the renewal") }).unwrap();
-        assert!(wait_until(TAKEOVER_AFTER, || lock.renewals.is_finished()));
+        while !lock.renewals.is_finished() {
+            sleep(Duration::from_millis(1)).await;
+        }
         let error = lock.check().unwrap_err();
         assert!(!error.is_transient() && error.to_string().contains("has crashed"), "{error}");
         drop(lock);
-        assert!(!server.dir().join("x/.lock").exists());
+        assert!(object.get(None).await.is_err(), "the lock was not released");
     }
 }
