@@ -225,7 +225,7 @@ pub enum Error {
         known: SchemaVersion,
     },
     /// A DDL's job is missing from the schema history, which is no longer growing.
-    #[error("the schema history in the stores lacks DDL job {job}")]
+    #[error("the schema history in the stores is missing DDL job {job}")]
     DdlJobMissing {
         /// The job.
         job: JobId,

@@ -35,7 +35,11 @@ pub(crate) fn name_of_copy(table: &str) -> String {
 pub(crate) fn move_statement(table: &TableName, schema: &str, syntax: Syntax) -> String {
     let saved = TableName { schema: schema.into(), table: name_of_copy(&table.table).into() };
     let [table, saved_in] = [table, &saved].map(|name| name.quoted(syntax));
-    tracing::warn!(table, saved_in, "an outdated table makes way for a new one");
+    tracing::warn!(
+        table,
+        saved_in,
+        "an outdated table is renamed because a new table takes its name"
+    );
     match syntax {
         Syntax::MySql => format!("RENAME TABLE {table} TO {saved_in}"),
         // A rename would not free the names of the indexes.

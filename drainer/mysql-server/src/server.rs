@@ -126,7 +126,7 @@ impl Server {
         };
         let at = point.commit_ts;
         Ok(Arc::new(Moment {
-            staleness: Some(format!("the answer lacks the commits after {at}: {reason}")),
+            staleness: Some(format!("the answer is missing the commits after {at}: {reason}")),
             point: point.clone().into(),
             ..Moment::new(at, point, self.new_deadline())
         }))

@@ -26,8 +26,8 @@ pub enum RelayError {
         why: String,
     },
     /// The log has been applied, but quarantined tables are missing earlier changes.
-    #[error("these tables are set aside, and lack changes: {}. The other tables have all changes \
-             up to commit_ts {through}", tables.join(", "))]
+    #[error("these tables are set aside, and are missing changes: {}. The other tables have all \
+             changes up to commit_ts {through}", tables.join(", "))]
     TablesQuarantined {
         /// As `DATABASE.TABLE`.
         tables: Vec<String>,

@@ -20,7 +20,7 @@ pub enum DdlUndoError {
     NoOldRows { why: &'static str },
     #[error("cannot get the old rows from the full backup: {why}")]
     UnusableBackup { why: String },
-    #[error("the account lacks privileges, so nothing was changed. Run: {grants}")]
+    #[error("the account is missing privileges, so nothing was changed. Run: {grants}")]
     MissingGrants { grants: String },
     #[error("another undo of a DDL is running in this database: wait until it has ended")]
     Running,

@@ -41,7 +41,8 @@ pub async fn announce_flashback(range: &RangeSettings, moment: Option<CommitTs>)
     tracing::info!("  after DROP or TRUNCATE TABLE: {}", table_statement(table));
     tracing::info!("  after DROP DATABASE: {}", database_statement(&database));
     tracing::info!(
-        "After DROP COLUMN, that query lacks the column. `reparo undo -with-ddl` brings it back."
+        "After DROP COLUMN, that query does not return the column. `reparo undo -with-ddl` brings \
+         it back."
     );
 }
 

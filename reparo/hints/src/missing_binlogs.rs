@@ -26,7 +26,7 @@ pub fn without_allow_gaps(error: &Error) -> Option<String> {
             local_time(safe_point.ts())
         ),
         Error::StartsBeforePumps { time, .. } => {
-            format!("the pumps lack the binlogs before {time}. {OTHER_SOURCES}")
+            format!("the pumps do not have the binlogs before {time}. {OTHER_SOURCES}")
         }
         Error::Gap(gap) => format!("binlogs inside the range are missing: {gap}. {OTHER_SOURCES}"),
         Error::NotCaptured(text) => text.split_once(". -allow-gaps")?.0.to_owned(),

@@ -48,7 +48,7 @@ pub(crate) async fn alter(
     let result = cluster.session.execute_ddl(Some(&name.database), &sql, false).await;
     result.map(drop).map_err(|error| {
         format!(
-            "{}. Once that is mended, run ALTER TABLE {table} {clause}",
+            "{}. Once that is fixed, run ALTER TABLE {table} {clause}",
             server_message_without_values(&error.cause().to_string())
         )
     })
@@ -88,7 +88,7 @@ pub(crate) async fn add_lost_parts(
             ));
         } else if let Some(why) = add_part(cluster, harmful, part).await? {
             verdict.differences.push(format!(
-                "{} lacks {}: {why}",
+                "{} is missing {}: {why}",
                 QualifiedName::of(&part.table),
                 part.name
             ));
@@ -110,8 +110,8 @@ pub(crate) async fn add_lost_parts(
             && let Some(definition) = parts::definition(part)
         {
             verdict.differences.push(format!(
-                "{name} lacks {}. Another index has its columns, but your migrations may need its \
-                 name: ALTER TABLE {} ADD {definition}",
+                "{name} is missing {}. Another index has its columns, but your migrations may need \
+                 its name: ALTER TABLE {} ADD {definition}",
                 part.name,
                 mysql_table(&name.database, &name.table)
             ));

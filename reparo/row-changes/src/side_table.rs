@@ -67,7 +67,7 @@ impl RowState {
     /// Explains to the user why rows in this state were not restored.
     pub fn reason(self) -> &'static str {
         match self {
-            Self::Waiting => "the live table lacks their rows, or these keep changing",
+            Self::Waiting => "the live table is missing their rows, or these keep changing",
             Self::Conflict => "a newer row or value is in their place",
             Self::Held => "later changes of these rows, or of their parents, are in their way",
             Self::Refused => "the live table cannot store them unchanged",

@@ -31,7 +31,7 @@ impl ColumnPair {
             let (Some(side), Some(live)) = (side.column(&old.name), live.column(name)) else {
                 return Err(Error::Config(format!(
                     "by the binlogs, {} and its side table have the column {name}, but one of them \
-                     lacks it",
+                     is missing it",
                     table.name()
                 )));
             };

@@ -132,7 +132,7 @@ impl TableUndo {
             let definition = Definition::parse(&self.entry.definition)?;
             let line = definition.column(&column.name)?;
             if !line.contains(" DEFAULT ") || line.contains(" DEFAULT NULL") {
-                self.problems.push(format!("the column {} lacks its default", column.name));
+                self.problems.push(format!("the column {} is missing its default", column.name));
             }
         }
         Ok(())

@@ -227,7 +227,9 @@ impl UndoReport {
             rest.push(format!("what a DDL removed from {}{more}", first.table));
         }
         if self.leaves_named_ddl && self.losses.is_empty() {
-            rest.push("the DDL that -txn names, which `reparo rescue` may take back".to_owned());
+            rest.push(
+                "the DDL that -txn names, which `reparo rescue` may be able to revert".to_owned(),
+            );
         }
         if !self.cascades.is_empty() {
             rest.push(format!("what cascades changed in {}", self.cascades.names().join(", ")));

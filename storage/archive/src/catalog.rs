@@ -93,9 +93,11 @@ impl Catalog {
         let catalog = catalog.ok_or_else(|| Error::unusable(bucket, "", "it has no manifest"))?;
         let is_new = |gap: &&Gap| gap.range.overlaps(range) && !self.gaps.contains(gap);
         match catalog.gaps.iter().find(is_new) {
-            Some(gap) => {
-                Err(Error::unusable(bucket, "", format!("it lacks {}: {}", gap.range, gap.reason)))
-            }
+            Some(gap) => Err(Error::unusable(
+                bucket,
+                "",
+                format!("it is missing {}: {}", gap.range, gap.reason),
+            )),
             None => Ok(catalog),
         }
     }

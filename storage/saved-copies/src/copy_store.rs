@@ -94,7 +94,8 @@ impl CopyStore {
             return Err(Error::Unusable(format!("it {}", describe_state(&copy))));
         }
         let bytes = self.db.page(id, number)?;
-        let bytes = bytes.ok_or_else(|| Error::damaged(format_args!("it lacks page {number}")))?;
+        let bytes =
+            bytes.ok_or_else(|| Error::damaged(format_args!("it is missing page {number}")))?;
         Page::decode(bytes::Bytes::from(bytes)).map_err(Error::damaged)
     }
 

@@ -67,9 +67,11 @@ fn only_a_complete_copy_gives_out_pages() {
 
     let copies = CopyStore::open_read_only(dir.path()).unwrap();
     assert_eq!(copies.page(complete, 0).unwrap(), page_of(1));
-    for (id, page, why) in
-        [(complete, 1, "lacks page 1"), (partial, 0, "not complete"), (removed, 0, "was removed")]
-    {
+    for (id, page, why) in [
+        (complete, 1, "is missing page 1"),
+        (partial, 0, "not complete"),
+        (removed, 0, "was removed"),
+    ] {
         assert!(copies.page(id, page).unwrap_err().to_string().contains(why));
     }
 }

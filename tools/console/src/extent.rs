@@ -103,7 +103,7 @@ impl Extent {
             @if range.through == self.range.through && self.lag > MAX_LAG {
                 (notice(Tone::Warning, html! {
                     "The pumps are complete only up to " (text::time(range.through.ts()))
-                    ". This page lacks the last "
+                    ". This page omits the last "
                     (text::duration(self.lag)) ". " a href="/now" { "See what they wait for." }
                 }))
             }

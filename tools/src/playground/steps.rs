@@ -72,7 +72,7 @@ pub(crate) async fn run(
     say("   A replica is no backup. It has lost the rows, too.")?;
 
     say(
-        "\n5. Rescue: reparo finds the mistake, and takes it back. The SQLite file stands in for TiDB",
+        "\n5. Rescue: reparo finds the mistake, and reverts it. The SQLite file stands in for TiDB",
     )?;
     rescue(paths, &mistake.commit_ts.to_string()).await?;
     let rescued = compare(&replica, &before).await?;
@@ -368,6 +368,6 @@ pub(crate) fn print_next_steps(
 /// Invites the user to the console at `address`.
 pub(crate) fn print_console(address: &str) -> anyhow::Result<()> {
     say(&format!(
-        "\nFind the mistake in the branch, and take it back. This address works once:\n  {address}"
+        "\nFind the mistake in the branch, and revert it. This address works once:\n  {address}"
     ))
 }

@@ -165,8 +165,8 @@ pub(super) fn default_text(
         }
         if let Some(function) = missing_function(dialect, &text) {
             warnings.report_omission(format!(
-                "{label}: column `{}` does not get its default, because {} lacks the function \
-                 {function}",
+                "{label}: column `{}` does not get its default, because {} does not have the \
+                 function {function}",
                 column.name,
                 dialect.name()
             ));
@@ -423,7 +423,7 @@ pub(super) fn type_text(
         let (charset, collate) = if stays_narrow {
             warnings.report(format!(
                 "{label}: the column keeps character set {}, because its unique index would be too \
-                 long in utf8mb4: {} replaces characters that {} lacks with `?`",
+                 long in utf8mb4: {} replaces characters that {} cannot represent with `?`",
                 ty.charset,
                 dialect.name(),
                 ty.charset

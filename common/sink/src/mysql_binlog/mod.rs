@@ -203,7 +203,7 @@ impl BinlogWriter {
         self.uuids = self.state.uuids();
         tracing::warn!(
             %since, server_uuid = %self.uuid_at(CommitTs::MAX),
-            "the stream lacks changes, so it gets a new UUID"
+            "the stream is missing changes, so it gets a new UUID"
         );
         self.state.save(&self.dir)
     }

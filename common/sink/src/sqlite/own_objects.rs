@@ -61,7 +61,11 @@ impl OwnObjects {
     pub(super) fn log_other_definition(&self, copy: &TableCopy) {
         let OwnObjects { table, definition, .. } = self;
         if !definition.ends_with(&copy.old_definition) {
-            tracing::warn!(table, definition, "a DDL replaces a definition that the source lacks");
+            tracing::warn!(
+                table,
+                definition,
+                "a DDL replaces a definition that the source does not have"
+            );
         }
     }
 

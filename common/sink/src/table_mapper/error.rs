@@ -26,8 +26,8 @@ pub enum MapperError {
     },
     /// Rows have columns that the downstream table does not have.
     #[error(
-        "table {table} in the destination lacks columns that a row has at commit_ts {commit_ts}: \
-         {}",
+        "table {table} in the destination is missing columns that a row has at commit_ts \
+         {commit_ts}: {}",
         columns.join(", ")
     )]
     MissingColumns {

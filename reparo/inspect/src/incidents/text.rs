@@ -84,8 +84,8 @@ pub fn summary_of(run: &Run) -> String {
 /// Returns a warning that a table was replaced by a possibly stale copy, with a link to the manual.
 pub fn warning_of_swap(StaleSwap { table, copy, commit_ts }: &StaleSwap) -> String {
     format!(
-        "WARNING: {copy} has replaced {table} at {} (commit_ts {commit_ts}), and may lack its \
-         last changes. No rescue brings them back: see docs/reference/undo-ddl.md#a-stale-copy",
+        "WARNING: {copy} has replaced {table} at {} (commit_ts {commit_ts}), and may be missing \
+         its last changes. No rescue brings them back: see docs/reference/undo-ddl.md#a-stale-copy",
         local_time(commit_ts.ts())
     )
 }

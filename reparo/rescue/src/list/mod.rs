@@ -442,7 +442,7 @@ fn note_on_gap(SourceGap { holder, gap }: &SourceGap) -> String {
 fn history_line(state: &RescueState) -> String {
     format!(
         "a rescue of it {}",
-        if *state == RescueState::Reverted { "was taken back" } else { "has run" }
+        if *state == RescueState::Reverted { "was reverted" } else { "has run" }
     )
 }
 

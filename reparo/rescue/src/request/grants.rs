@@ -35,7 +35,7 @@ pub(super) async fn check(
     let missing = grants.missing();
     ensure!(
         missing.is_empty(),
-        "the account lacks privileges, so nothing was changed. Run:\n{}",
+        "the account is missing privileges, so nothing was changed. Run:\n{}",
         missing.join("\n")
     );
     Ok(())

@@ -112,8 +112,8 @@ impl Verdict {
         {
             self.left_rows += rows;
             self.differences.push(format!(
-                "{rows} rows are not as expected, or have no key to tell. The binlogs lack what \
-                 this rescue has written before: check that -live sends binlogs to these pumps"
+                "{rows} rows are not as expected, or have no key to tell. The binlogs are missing \
+                 what this rescue has written before: check that -live sends binlogs to these pumps"
             ));
             self.notes
                 .extend(report.conflicts.iter().map(|one| format!("{}: {}", one.row, one.history)));

@@ -220,7 +220,10 @@ pub(super) fn rows_that_stay(remarks: &Remarks, undo: &str) -> Vec<String> {
             format!(". This removes them: {undo} -table {table} -txn {commits}")
         });
         let command = command.unwrap_or_default();
-        format!("the old rows of {table} stay, because the binlogs lack their side table{command}")
+        format!(
+            "the old rows of {table} stay, because the binlogs do not include their side \
+             table{command}"
+        )
     };
     remarks.unjudged.iter().map(finding).collect()
 }

@@ -41,7 +41,7 @@ use crate::verdict::{Questions, Subject, Verdict, orphans};
 use crate::{definitions, reading, ttl};
 
 /// The note shown when the rescue of a DDL is reverted.
-pub(crate) const DEFINITIONS_STAY: &str = "NOTE: a revert takes back only rows and values. It drops \
+pub(crate) const DEFINITIONS_STAY: &str = "NOTE: a revert restores only rows and values. It drops \
     no table, column or index, and narrows no column";
 
 const ROWS_ACROSS_A_GAP: &str = "the binlogs after the DDL have a gap, so the old rows have returned \
@@ -92,7 +92,7 @@ pub async fn run(
     let mut writer =
         Writer { was_complete, cluster, request, context, turn, plans, own: Vec::new(), verdict };
     let stopped = match subject {
-        Subject::Revert => "the revert has stopped, and the rescue is NOT fully taken back",
+        Subject::Revert => "the revert has stopped, and the rescue is NOT fully reverted",
         _ => "the rescue has stopped, and the incident is NOT fully undone",
     };
     Box::pin(writer.all_steps(announce)).await.context(stopped)?;

@@ -189,7 +189,7 @@ impl FileMapper {
             Some(key) if key.iter().any(is_missing) => {
                 return leave_out(
                     expected,
-                    "has rows in the files that lack the columns of its key",
+                    "has rows in the files that are missing the columns of its key",
                 );
             }
             None if writable_columns(&destination_table.table.table)

@@ -250,7 +250,8 @@ impl DatabaseWriter {
             return;
         }
         let text = format!(
-            "a table has a TTL, whose deletes the files lack unless the pumps ran with -capture: {}",
+            "a table has a TTL, whose deletes the files do not include unless the pumps ran with \
+             -capture: {}",
             binlog_sql_client::shorten_sql(&ddl.query)
         );
         tracing::warn!("{text}");

@@ -425,8 +425,8 @@ impl Labeller<'_> {
             let damages = steps.filter(|step| step.is_mistake).flat_map(|step| &step.damage);
             for column in damages.flat_map(|damage| damage.columns()) {
                 remarks.doubts.insert(format!(
-                    "rows that return to {name} may lack their old values of {}, because the \
-                     binlogs lack the side table of that DDL",
+                    "rows that return to {name} may be missing their old values of {}, because the \
+                     binlogs do not include the side table of that DDL",
                     column.name
                 ));
             }

@@ -64,7 +64,7 @@ pub(super) async fn follow(
             position = txn.commit_ts;
             let key_events = reader.read(txn).ok_or_else(|| DdlUndoError::InexactCopy {
                 table: table.name(),
-                why: format!("the binlog at {position} lacks a value of the key"),
+                why: format!("the binlog at {position} is missing a value of the key"),
             })?;
             uncommitted += key_events.len();
             for key_event in key_events {

@@ -115,9 +115,9 @@ async fn add_default(run: &mut Run<'_>, table: &mut TableUndo, old: &Column) -> 
     }
     let Some(text) = definition_of(table, old)? else { return Ok(()) };
     match run.alter(table, &format!("MODIFY COLUMN {text}")).await? {
-        Some(refusal) => {
-            table.problems.push(format!("the column {} lacks its default: {refusal}", old.name))
-        }
+        Some(refusal) => table
+            .problems
+            .push(format!("the column {} is missing its default: {refusal}", old.name)),
         None => run.report.warn(format!(
             "NOTE: rows that {} got since the DDL have no value in {}, because TiDB cannot \
              compute its default for them",

@@ -117,8 +117,8 @@ pub(super) async fn require_values(run: &mut Run<'_>, table: &mut TableUndo) -> 
         let sql = format!("SELECT COUNT(*) FROM {name} WHERE {} IS NULL", backtick(&present.name));
         if run.server.number(&sql).await? > 0 || run.alter(table, &clause).await?.is_some() {
             table.problems.push(format!(
-                "the column {} allows NULL, because newer rows lack it. Once your application \
-                 writes it again, fill these rows, and run ALTER TABLE {name} {clause}",
+                "the column {} allows NULL, because newer rows have no value for it. Once your \
+                 application writes it again, fill these rows, and run ALTER TABLE {name} {clause}",
                 present.name
             ));
         }

@@ -213,8 +213,9 @@ impl BackupSource {
             restore_with_original_definitions(&self.restore, run.context, &mut no_log).await?;
         match summary.tables_in_doubt().next() {
             Some(doubt) if self.defaults.is_some() => {
-                let why =
-                    format!("the binlogs lack some of its changes, so add -full-backup: {doubt}");
+                let why = format!(
+                    "the binlogs are missing some of its changes, so add -full-backup: {doubt}"
+                );
                 Err(DdlUndoError::InexactCopy { table: "the table".to_owned(), why }.into())
             }
             Some(doubt) => Err(unusable(format!("the restored table is in doubt: {doubt}"))),
@@ -320,7 +321,7 @@ impl NameHistory {
         let is_there = tables
             .any(|t| t.database.is_same_name(&first.database) && t.name.is_same_name(&first.table));
         if self.is_required && !is_there {
-            return Err(unusable(format!("it lacks the table {first}")));
+            return Err(unusable(format!("it does not contain the table {first}")));
         }
         Ok(())
     }

@@ -97,9 +97,9 @@ fn follow(ddl: &Ddl, created: &mut HashMap<TableId, Creation>) {
 
 /// Warns the user about what may be missing from this source.
 pub(super) fn note(run: &mut Run<'_>) {
-    let text = "NOTE: the old rows are rebuilt from the binlogs since the CREATE TABLE. They lack \
-                any change by a physical import or by BR. Without capture, they also lack those \
-                by a TTL, with sql_log_bin = 0, or through a TiDB that sent no binlogs";
+    let text = "NOTE: the old rows are rebuilt from the binlogs since the CREATE TABLE. They do \
+                not include any change by a physical import or by BR. Without capture, they also \
+                omit those by a TTL, with sql_log_bin = 0, or through a TiDB that sent no binlogs";
     run.report.warn(text.to_owned());
 }
 

@@ -72,7 +72,8 @@ pub(super) async fn create_side_table(
     let policies = placement::policies(table);
     let side = &table.entry.side;
     if let Some(refusal) = side.create(&mut run.server, &parts, policies.first()).await? {
-        run.report.warn(format!("NOTE: {side} lacks the placement policy of its rows: {refusal}"));
+        run.report
+            .warn(format!("NOTE: {side} is missing the placement policy of its rows: {refusal}"));
     }
     Ok(())
 }

@@ -97,8 +97,8 @@ impl LastWrites {
             return Ok(());
         }
         run.report.warn(format!(
-            "ASSUMED: no transaction on {} was open during the DDL. This source may lack what such \
-             a transaction wrote, and TiKV's changes of that time were not read",
+            "ASSUMED: no transaction on {} was open during the DDL. This source may be missing \
+             what such a transaction wrote, and TiKV's changes of that time were not read",
             table.name()
         ));
         let through = if self.steps.has_records && !table.damage.columns().is_empty() {
@@ -255,7 +255,7 @@ pub(super) async fn name_missing(run: &mut Run<'_>, table: &mut TableUndo) -> Re
         for commit_ts in pumps.commits_into(&lost_ids(table), range).await? {
             table.problems.push(format!(
                 "the transaction at {commit_ts} changed old rows during the DDL, and the capture \
-                 lacks these changes. The rows return as they were before it"
+                 is missing these changes. The rows return as they were before it"
             ));
         }
     }

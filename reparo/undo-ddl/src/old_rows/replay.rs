@@ -161,7 +161,7 @@ impl<'a> Replay<'a> {
     async fn require(&mut self, change: &RowChange, row: &Row) -> Result<Vec<u64>, Error> {
         let rows = self.find(change, row).await?;
         if rows.is_empty() && why_values_stay(self.table).is_none() {
-            return Err(self.inexact("the snapshot lacks a row that changed during the DDL"));
+            return Err(self.inexact("the snapshot is missing a row that changed during the DDL"));
         }
         Ok(rows)
     }
@@ -218,7 +218,7 @@ impl<'a> Replay<'a> {
                 Ok(Some(literal))
             }
             None if self.table.damage.columns().contains(column) => Ok(None),
-            None => Err(self.inexact("a binlog during the DDL lacks a value")),
+            None => Err(self.inexact("a binlog during the DDL is missing a value")),
         }
     }
 

@@ -121,8 +121,8 @@ impl SavedSource {
                 table.leave_narrow(|old| !saved.has(old));
                 if table.widens() && !table.dropped_columns().is_empty() {
                     run.report.warn(format!(
-                        "ASSUMED: no transaction on {} was open during the DDL. The copy lacks \
-                         what such a transaction wrote into the dropped columns",
+                        "ASSUMED: no transaction on {} was open during the DDL. The copy is \
+                         missing what such a transaction wrote into the dropped columns",
                         table.name()
                     ));
                 }
@@ -212,7 +212,7 @@ impl SavedTable {
         for stored in rows_of(&self.copy.page(page).await?)? {
             let mut whole = decoder.decode(&stored.handle, &stored.value)?;
             let row = Row::from_iter(columns.iter().map(|column| whole[column.offset].take()));
-            anyhow::ensure!(row.iter().all(Option::is_some), "a row lacks a value");
+            anyhow::ensure!(row.iter().all(Option::is_some), "a row is missing a value");
             rows.push(row);
         }
         Ok(rows)

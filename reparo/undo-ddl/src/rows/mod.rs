@@ -72,7 +72,7 @@ async fn dropped_column_obstacle(
         };
         if has_values && table.lineage.is_adopted {
             return Ok(Some(format!(
-                "the new table lacks the column {name}. Add it with ALTER TABLE, and run this \
+                "the new table is missing the column {name}. Add it with ALTER TABLE, and run this \
                  command again"
             )));
         }

@@ -84,7 +84,7 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
     }
     let mut statement = table.entry.definition.clone();
     if statement.is_empty() {
-        table.block("the backup lacks its definition".to_owned());
+        table.block("the backup does not contain its definition".to_owned());
         return table.entry.set_stage(&mut run.server, Stage::Copying).await;
     }
     for key in make_executable(&mut statement) {

@@ -56,8 +56,8 @@ use super::settings::UndoSettings;
 /// A hint for when a later write blocks `-of-undo`. The binlogs of an undo do not show which of its
 /// deletes and inserts formed one update.
 const WAYS_PAST_A_WRITE: &str = "in a table without a key, one later write can hold back all rows \
-    of -of-undo. -with-dependents takes that write back, too. For a rescue, the -revert command in \
-    its verdict keeps the write, and takes the other rows back";
+    of -of-undo. -with-dependents reverts that write, too. For a rescue, the -revert command in \
+    its verdict keeps the write, and reverts the other rows";
 
 /// What the database has recorded about earlier runs of the same undo.
 #[derive(Debug, Default)]

@@ -181,7 +181,7 @@ impl Conversions {
         let loss_note = |name: &str| {
             format!(
                 "column {name} was dropped; its values cannot be restored, unless `reparo rescue` \
-                 takes that DDL back first, and then these rows"
+                 reverts that DDL first, and then these rows"
             )
         };
         for column in projection.dropped() {

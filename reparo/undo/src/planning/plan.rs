@@ -144,7 +144,7 @@ impl UndoPlan {
             let consequence = if self.rules.has_unseen_run {
                 "only the first run of this undo changes it"
             } else if self.rules.options.by_column {
-                "-by-column takes back whole rows there"
+                "-by-column reverts whole rows there"
             } else {
                 continue;
             };

@@ -81,7 +81,7 @@ impl fmt::Display for UndoReport {
         if self.is_reversal && self.tables.values().any(|rows| rows.deleted > rows.inserted) {
             writeln!(
                 f,
-                "this takes an undo back, so it deletes the rows that the undo has inserted. They \
+                "this reverts an undo, so it deletes the rows that the undo has inserted. They \
                  count among the rows that \"come back\""
             )?;
         }
@@ -146,8 +146,8 @@ impl fmt::Display for UndoReport {
             let more = if self.has_more_dependents { " and more" } else { "" };
             writeln!(
                 f,
-                "these{more} later transactions caused the conflicts; -with-dependents takes them \
-                 back, too"
+                "these{more} later transactions caused the conflicts; -with-dependents reverts \
+                 them, too"
             )?;
         }
         if self.conflicts.len() > FEW_CONFLICTS && self.skipped_before == 0 {

@@ -375,7 +375,7 @@ async fn read_columns(
     if skip_missing_columns && !missing.is_empty() {
         tracing::warn!(
             schema, table = name, columns = ?missing,
-            "the destination lacks columns: their values are skipped"
+            "the destination is missing columns: their values are skipped"
         );
         columns.missing_since = Some(Instant::now());
     }

@@ -52,8 +52,8 @@ impl OwnIndexes {
                 schema,
                 table = name,
                 index = new.name,
-                "found a unique index that the source lacks. Earlier changes may have displaced \
-                 rows through it; later ones are applied one by one"
+                "found a unique index that the source does not have. Earlier changes may have \
+                 displaced rows through it; later ones are applied one by one"
             );
         }
         self.list = list;

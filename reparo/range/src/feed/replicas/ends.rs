@@ -113,7 +113,8 @@ impl Replicas {
         let first = self.first(wanted).filter(|first| first.begins_after == range.after)?;
         (self.earliest_start() < range.after).then(|| {
             format!(
-                "note: the range starts where {} began, at {}: earlier binlogs lack its tables",
+                "note: the range starts where {} began, at {}: earlier binlogs do not include its \
+                 tables",
                 first.holding.name,
                 local_time(range.after.ts())
             )
@@ -134,7 +135,7 @@ impl Replicas {
             return None;
         }
         Some(format!(
-            "note: {} is complete only through {end} ({}): later binlogs lack its tables",
+            "note: {} is complete only through {end} ({}): later binlogs do not include its tables",
             last.holding.name,
             local_time(end.ts())
         ))

@@ -90,8 +90,8 @@ async fn load_and_restore(
     let mut summary = match restore(&settings, context, log).await {
         Err(Error::LiveDestination { rows }) if settings.is_newly_loaded => {
             let why = format!(
-                "it lacks rows that the binlogs change, or has other values: {rows}. Was it made \
-                 with --no-data, --where or --consistency none? Drop its databases in the \
+                "it is missing rows that the binlogs change, or has other values: {rows}. Was it \
+                 made with --no-data, --where or --consistency none? Drop its databases in the \
                  destination, and use a complete backup"
             );
             return Err(Error::CannotLoad { why });

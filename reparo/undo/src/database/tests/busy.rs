@@ -195,7 +195,7 @@ async fn prices_come_back_and_later_changes_stay() {
 async fn a_keyless_table_is_not_read_for_each_row() {
     let shop = Shop::without_prices(false);
     let notes = shop.plan(column_options(), Vec::new(), usize::MAX).report().notes.clone();
-    assert_eq!(notes, ["shop.products has no key, so -by-column takes back whole rows there"]);
+    assert_eq!(notes, ["shop.products has no key, so -by-column reverts whole rows there"]);
     // Row 3 has a copy that must stay, and row 4 is gone. Each search for one row passes the other
     // rows first.
     let later = "INSERT INTO products SELECT * FROM products WHERE id = 3; DELETE FROM products \

@@ -222,6 +222,6 @@ fn a_position_needs_the_pumps_and_is_never_stale_in_silence() -> Result<()> {
     let files = files.join().unwrap()?;
     ensure!(files.starts_with("tidb-bin.") && files.contains("not reached the present"), files);
     let stale = stale.join().unwrap()?;
-    ensure!(stale.starts_with("tidb-bin.") && stale.contains("lacks the commits"), stale);
+    ensure!(stale.starts_with("tidb-bin.") && stale.contains("is missing the commits"), stale);
     Ok(())
 }

@@ -208,8 +208,12 @@ async fn binlogs_since_the_creation_replace_a_backup() {
     let ddl = shop.ddl(job_type::DROP_TABLE, "u", "DROP TABLE u", |_| {}).await;
     let mut without_backup = shop.arguments("root", ddl, &[]);
     without_backup.pop();
-    reparo(&without_backup).ends(0, "2 rows came back, 0 are left").has("They lack any change by");
-    reparo(&without_backup).ends(0, "0 rows came back, 0 are left").has("They lack any change by");
+    reparo(&without_backup)
+        .ends(0, "2 rows came back, 0 are left")
+        .has("They do not include any change by");
+    reparo(&without_backup)
+        .ends(0, "0 rows came back, 0 are left")
+        .has("They do not include any change by");
     assert_eq!(shop.sql("SELECT * FROM u; SHOW DATABASES LIKE '_reparo%'"), "1 10,2 21");
 }
 

@@ -53,7 +53,7 @@ fn a_refused_table_stays_aside_until_it_is_copied() -> Result<()> {
     expect_all(&status, &["set-aside", r#""Synced":false"#])?;
     replica.ctl("pause-drainer", 0)?;
     replica.wait_for("drainer has stopped")?;
-    expect_all(&fail_to_recover(&replica)?, &["set aside, and lack changes: d.u."])?;
+    expect_all(&fail_to_recover(&replica)?, &["set aside, and are missing changes: d.u."])?;
     expect_all(&server.sql("SELECT * FROM tidb_binlog.checkpoint")?, &[r#""consistent":false"#])?;
 
     source.sql("INSERT INTO d.u VALUES (3); INSERT INTO d.log VALUES (3)")?;

@@ -80,7 +80,11 @@ pub(super) fn stale_copy(site: &mut Site) -> Result<()> {
     case.run(&list, 0, "WARNING: shop.items_new has replaced shop.items")?;
     let commit_ts = between(&case.user.transcript, "(commit_ts ", ")")?.to_owned();
     let activity = format!("reparo activity -from pd://{} -db shop", site.source.pd_address());
-    case.run(&activity, 0, &format!("(commit_ts {commit_ts}), and may lack its last changes"))?;
+    case.run(
+        &activity,
+        0,
+        &format!("(commit_ts {commit_ts}), and may be missing its last changes"),
+    )?;
     let page = std::fs::read_to_string(testdata_dir().join("../docs/reference/undo-ddl.md"))?;
     let recipe = between(&page, "## A stale copy", "\n## ")?;
     let copy = between(recipe, "```text\n", "\n```")?

@@ -139,7 +139,7 @@ fn check_versions(state: &State, findings: &mut Findings<'_>) {
         reported_version: impl Fn(&T) -> Option<String>,
     ) -> Option<(String, String)> {
         let version = if node.is_original() {
-            "the original".to_owned()
+            "the Go implementation".to_owned()
         } else {
             reported_version(node.server.answer.given()?)?
         };

@@ -52,7 +52,7 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
             "If an error has stopped it, its log says why. Remove the cause, such as a full disk. \
              Start it again. At a gap or a table in doubt, skip nothing: the log names the flag \
              that it needs. Only if it can never apply a change, {skip} lets it pass that \
-             commit_ts, and the destination then lacks the change. {if_gone}"
+             commit_ts, and the destination is then missing the change. {if_gone}"
         );
         let severity = if lag > Some(LAG_PROBLEM) { Problem } else { Warning };
         findings.add(severity, "paused", format!("It is paused{behind}."), advice);

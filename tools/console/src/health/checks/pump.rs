@@ -187,8 +187,8 @@ fn check_takeovers(takeovers: &[&Gap], findings: &mut Findings<'_>) {
     };
     let end = time_text(end.ts());
     let text = format!(
-        "It has replaced another pump, and lacks that pump's binlogs, which end at {end}. No \
-         drainer needs them, but a restore from this pump must start later."
+        "It has replaced another pump, and does not have that pump's binlogs, which end at {end}. \
+         No drainer needs them, but a restore from this pump must start later."
     );
     let advice = "This is expected after a migration from the Go implementation. Take a full \
                   backup, unless you have one from after you replaced the last pump.";

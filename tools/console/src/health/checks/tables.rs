@@ -88,7 +88,8 @@ fn check_ttls(state: &State, findings: &mut Findings<'_>) {
     };
     let names: Vec<String> =
         tables.iter().map(|(database, table)| format!("{database}.{table}")).collect();
-    let text = format!("Binlogs lack the rows that a TTL deletes in {}.", first_few(&names));
+    let text =
+        format!("Binlogs do not include the rows that a TTL deletes in {}.", first_few(&names));
     let advice = "Replicas and restores keep these rows, and no undo brings them back. Start the \
                   pumps with -capture to record the deletes.";
     findings.add(Warning, "tables-ttl", text, advice);
