@@ -33,6 +33,7 @@ mod oracle;
 mod parts;
 mod pipelined;
 mod printed_commands;
+mod quick_start;
 mod recipe;
 mod record;
 mod replay;
@@ -130,6 +131,7 @@ fn main() -> anyhow::Result<ExitCode> {
                 live.trial(mode, "table_features", needs, table_features::through_all_paths),
                 live.alone(mode, "record_table_features", needs, table_features::record),
             ]);
+            trials.push(live.alone(mode, "quick_start", Needs::default(), quick_start::follow));
             let test = three_stores::capture_follows_the_regions;
             trials.push(live.with_own_cluster(mode, "three_stores", test));
         }
@@ -236,7 +238,7 @@ fn main() -> anyhow::Result<ExitCode> {
             ),
             live.trial(
                 mode,
-                "a_backup_names_misplaced_rows",
+                "a_backup_has_misplaced_rows",
                 FOREIGN_KEYS,
                 backups::misplaced_rows_with_json,
             ),

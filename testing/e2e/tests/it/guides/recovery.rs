@@ -67,7 +67,11 @@ fn the_examples_of_the_readme_print_what_it_shows() -> Result<()> {
         manual.follow("README", command)?;
     }
     assert_eq!(tidb.client().sql(COUNT)?, "5000\n");
-    manual.expect_done(&["README"])
+    // The live test `quick_start` runs these, because they need a real TiKV.
+    let left = manual.commands().filter(|left| left.page == "README");
+    let programs = Vec::from_iter(left.filter_map(|left| left.command.split(' ').next()));
+    assert_eq!(programs, ["pump", "drainer", "binlogctl"]);
+    Ok(())
 }
 
 /// A shop whose clock the test sets, so that the rows of each minute are the same in every run.
