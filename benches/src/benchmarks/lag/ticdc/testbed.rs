@@ -18,7 +18,10 @@ use crate::session::Session;
 const PATIENCE: Duration = Duration::from_secs(600);
 /// A suspended TiCDC must keep its etcd session, or it starts again in safe mode.
 const TICDC_CONFIG: &str = "capture-session-ttl = 86400\n";
-/// The fastest sink options that we found for two cores:
+/// Trades up to 2 GiB of memory for fewer runs of Go's garbage collector:
+/// <https://docs.pingcap.com/tidb/v7.5/ticdc-server-config>.
+const TUNED_CONFIG: &str = "gc-tuner-memory-threshold = 2147483648\n";
+/// The largest batches that TiCDC allows, and fewer workers than its 16 for a small machine:
 /// <https://docs.pingcap.com/tidb/v7.5/ticdc-sink-to-mysql>.
 const TUNED_SINK: &str = "&worker-count=4&max-txn-row=2048";
 
@@ -114,7 +117,11 @@ impl Testbed {
         let name = self.new_name();
         let dir = self.source.folder.path().join(&name);
         let config = dir.with_extension("toml");
-        std::fs::write(&config, TICDC_CONFIG)?;
+        let (tuned_config, options) = match tuning {
+            Tuning::Default => ("", ""),
+            Tuning::Tuned => (TUNED_CONFIG, TUNED_SINK),
+        };
+        std::fs::write(&config, [TICDC_CONFIG, tuned_config].concat())?;
         let port = free_port();
         let flags = [
             "server".to_owned(),
@@ -128,7 +135,6 @@ impl Testbed {
         let is_healthy = |_: &Process| http::fetch(port, "GET", "/api/v2/health").is_ok();
         server.wait_for(PATIENCE, "healthy TiCDC", is_healthy)?;
 
-        let options = if tuning == Tuning::Tuned { TUNED_SINK } else { "" };
         let mysql = self.downstream.client().port();
         let mut create = Vec::from(["cli", "changefeed", "create"].map(str::to_owned));
         create.extend([
@@ -143,7 +149,7 @@ impl Testbed {
         Ok((server, port))
     }
 
-    /// Kills the processes, and marks our nodes as offline so that the next ones ignore them.
+    /// Kills TiCDC, or stops our nodes and marks them as offline so that the next ones ignore them.
     pub(super) fn stop(&self, replicator: Replicator) -> anyhow::Result<()> {
         let Replicator { processes, nodes } = replicator;
         for (mut process, _) in processes.into_iter().rev() {
