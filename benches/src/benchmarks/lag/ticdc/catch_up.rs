@@ -22,6 +22,8 @@ const BULK_ROWS: u64 = 1000;
 /// A sysbench transaction runs two UPDATEs, a DELETE and an INSERT, on three rows.
 const SYSBENCH_ROWS: u64 = 3;
 const PATIENCE: Duration = Duration::from_secs(3600);
+/// A tool that writes nothing for this long has failed.
+const MAX_PAUSE: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, Debug)]
 enum Workload {
@@ -125,7 +127,7 @@ pub(crate) fn run(session: &mut Session) -> anyhow::Result<Report> {
     session.add_all_but_last(reports)
 }
 
-/// Returns a report for each tool.
+/// Returns a report for each tool that has a valid run.
 fn measure(testbed: &Testbed, workload: Workload, rows: u64) -> anyhow::Result<Vec<Report>> {
     let (upstream, downstream) = (testbed.cluster().client(), &testbed.downstream);
     let after = testbed.cluster().now()?;
@@ -135,38 +137,49 @@ fn measure(testbed: &Testbed, workload: Workload, rows: u64) -> anyhow::Result<V
     downstream.save_initial_rows()?;
 
     let (changed_rows, description) = workload.write(upstream, rows)?;
-    let marker = format!("done_{after}");
-    upstream.sql(&format!("CREATE DATABASE {marker}"))?;
     let checksum = downstream::checksum(upstream)?;
 
     let mut usages = TOOLS.map(|_| Vec::new());
     for (index, start) in starts {
         let tool = TOOLS[index];
         let run = || {
-            downstream.reset(&marker)?;
+            downstream.reset()?;
             let replaced_before = downstream.replace_statements()?;
-            let mut replicator = start()?;
-            let usage = downstream.usage_at_last_row(&marker, || replicator.usage())?;
+            let (replicator, usage) =
+                downstream.measure(&checksum, MAX_PAUSE, start, Replicator::usage)?;
+            let errors = replicator.errors();
             testbed.stop(replicator)?;
-            downstream.verify(&checksum)?;
             if let Tool::Ticdc { safe_mode, .. } = tool {
                 let has_replaced = downstream.replace_statements()? > replaced_before;
-                ensure!(has_replaced == safe_mode, "its statements were those of the other mode");
+                ensure!(has_replaced || !safe_mode, "it has not used safe mode");
+                // A suspension can time out one of TiCDC's calls, which restarts the changefeed.
+                if has_replaced && !safe_mode {
+                    report::print_error(&format!("TiCDC has entered safe mode:\n{errors}"));
+                    return Ok(None);
+                }
             }
-            Ok(usage)
+            anyhow::Ok(Some(usage))
         };
         let usage = run().with_context(|| format!("{description}, {tool}"))?;
-        report::print_error(&format!("{description}, {tool}: {:.1?}", usage.elapsed));
+        let time = usage.map_or("discarded".to_owned(), |usage| format!("{:.1?}", usage.elapsed));
+        report::print_error(&format!("{description}, {tool}: {time}"));
         usages[index].push(usage);
     }
 
-    let reports = TOOLS.iter().zip(&usages).map(|(tool, rounds)| {
-        let note = format!("{description}, {tool}; an op is a changed row; {}", testbed.versions);
-        let report = Report::new(NAME, changed_rows, 0, &median_usage(rounds)).with_note(note);
-        match tool {
-            Tool::Ours => report,
-            Tool::Ticdc { .. } => with_ratios(report, &usages[0], rounds),
+    let reports = TOOLS.iter().zip(&usages).filter_map(|(tool, rounds)| {
+        let pairs = usages[0].iter().zip(rounds).filter_map(|(ours, theirs)| ours.zip(*theirs));
+        let (ours, theirs): (Vec<_>, Vec<_>) = pairs.unzip();
+        if theirs.is_empty() {
+            return None;
         }
+        let note = format!("{description}, {tool}; an op is a changed row; {}", testbed.versions);
+        let report = Report::new(NAME, changed_rows, 0, &median_usage(&theirs))
+            .with("rounds", theirs.len() as f64)
+            .with_note(note);
+        Some(match tool {
+            Tool::Ours => report,
+            Tool::Ticdc { .. } => with_ratios(report, &ours, &theirs),
+        })
     });
     Ok(reports.collect())
 }

@@ -1,11 +1,11 @@
 //! The MySQL that all tools write to, and the table that they replicate.
 
-use std::time::Duration;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use binlog_testkit::{Mysql, SqlClient, SqlServer};
 use sqlx::{Connection as _, MySqlConnection};
-use tokio::time::{Instant, sleep};
 
 use crate::process::Usage;
 use crate::rpc;
@@ -16,7 +16,8 @@ const CHECKSUM: &str =
 const INSERT_ROWS: u64 = 20_000;
 /// The resolution of the measured times.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const PATIENCE: Duration = Duration::from_secs(3600);
+/// The checksum takes CPU from the tool, so it is computed only after this long without a write.
+const QUIET_TIME: Duration = Duration::from_secs(1);
 
 /// Creates sysbench's table with the ids 1 to `rows`. Every server gets the same rows.
 pub(super) fn fill(server: SqlClient, rows: u64) -> anyhow::Result<()> {
@@ -69,10 +70,10 @@ impl Downstream {
         Ok(())
     }
 
-    /// Restores the initial rows, and drops the database `marker`.
-    pub(super) fn reset(&self, marker: &str) -> anyhow::Result<()> {
+    /// Restores the initial rows.
+    pub(super) fn reset(&self) -> anyhow::Result<()> {
         self.server.sql(&format!(
-            "DROP DATABASE IF EXISTS {marker}; DROP TABLE IF EXISTS {TABLE};
+            "DROP TABLE IF EXISTS {TABLE};
              CREATE TABLE {TABLE} LIKE initial.t; INSERT INTO {TABLE} SELECT * FROM initial.t"
         ))?;
         Ok(())
@@ -83,54 +84,54 @@ impl Downstream {
         self.server.sql("DROP DATABASE IF EXISTS tidb_binlog").map(drop)
     }
 
-    /// Waits until the database `marker` exists, and returns what `sample` gave when MySQL had
-    /// written its last row. Both tools finish all rows before they run a DDL, but TiCDC takes
-    /// longer to run one, which this leaves out.
-    pub(super) fn usage_at_last_row(
+    /// Calls `start`, and waits until the table has the checksum `expected`. Returns the result of
+    /// `start`, and what `sample` gave for it when MySQL had written the last row. Fails after
+    /// `patience` without a write.
+    ///
+    /// A DDL would be a simpler end marker, but it restarts a TiCDC that was just suspended.
+    pub(super) fn measure<T>(
         &self,
-        marker: &str,
-        mut sample: impl FnMut() -> anyhow::Result<Usage>,
-    ) -> anyhow::Result<Usage> {
-        const STATE: &str = "SELECT
-            (SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = ?),
-            (SELECT CAST(SUM(count_write) AS SIGNED)
-             FROM performance_schema.table_io_waits_summary_by_table
-             WHERE object_schema = 'sbtest')";
-        rpc::runtime()?.block_on(async {
-            let mut connection = MySqlConnection::connect(&self.server.url()).await?;
-            let deadline = Instant::now() + PATIENCE;
-            let mut last: Option<(Option<i64>, Usage)> = None;
-            loop {
-                let (markers, writes): (i64, Option<i64>) =
-                    sqlx::query_as(STATE).bind(marker).fetch_one(&mut connection).await?;
-                let now = sample()?;
-                let usage = last.filter(|(before, _)| *before == writes).map_or(now, |last| last.1);
-                if markers > 0 {
-                    return Ok(usage);
-                }
-                last = Some((writes, usage));
-                ensure!(Instant::now() < deadline, "{marker} has not arrived in {PATIENCE:?}");
-                sleep(POLL_INTERVAL).await;
+        expected: &str,
+        patience: Duration,
+        start: impl FnOnce() -> anyhow::Result<T>,
+        mut sample: impl FnMut(&mut T) -> anyhow::Result<Usage>,
+    ) -> anyhow::Result<(T, Usage)> {
+        const WRITES: &str = "SELECT CAST(SUM(count_write) AS SIGNED)
+            FROM performance_schema.table_io_waits_summary_by_table WHERE object_schema = 'sbtest'";
+        let runtime = rpc::runtime()?;
+        let mut connection = runtime.block_on(MySqlConnection::connect(&self.server.url()))?;
+        let mut count_writes = || -> sqlx::Result<i64> {
+            runtime.block_on(sqlx::query_scalar(WRITES).fetch_one(&mut connection))
+        };
+        let mut writes = count_writes()?;
+        let mut tool = start()?;
+        let mut written_at = Instant::now();
+        let mut at_last_write = None;
+        loop {
+            sleep(POLL_INTERVAL);
+            let before = std::mem::replace(&mut writes, count_writes()?);
+            let usage = sample(&mut tool)?;
+            if writes != before {
+                written_at = Instant::now();
+                at_last_write = Some(usage);
+            } else if let Some(usage) = at_last_write.filter(|_| written_at.elapsed() > QUIET_TIME)
+                && checksum(self.client())? == expected
+            {
+                return Ok((tool, usage));
             }
-        })
+            ensure!(
+                written_at.elapsed() < patience,
+                "the row count and checksum are {} upstream, but {} downstream",
+                expected.trim(),
+                checksum(self.client())?.trim()
+            );
+        }
     }
 
     /// The number of REPLACE statements that MySQL has run.
     pub(super) fn replace_statements(&self) -> anyhow::Result<u64> {
         let row = self.server.sql("SHOW GLOBAL STATUS LIKE 'Com_replace'")?;
         Ok(row.split_whitespace().nth(1).context("MySQL has no Com_replace")?.parse()?)
-    }
-
-    /// Fails unless the table has the upstream's checksum.
-    pub(super) fn verify(&self, upstream: &str) -> anyhow::Result<()> {
-        let found = checksum(self.client())?;
-        ensure!(
-            found == upstream,
-            "the row count and checksum are {} upstream, but {} downstream",
-            upstream.trim(),
-            found.trim()
-        );
-        Ok(())
     }
 }
 
@@ -147,27 +148,29 @@ mod tests {
         let initial = checksum(mysql).unwrap();
         assert!(initial.starts_with("20001\t"), "{initial}");
         downstream.save_initial_rows().unwrap();
-        downstream.reset("done").unwrap();
+        downstream.reset().unwrap();
+        let replace =
+            |id: u32| mysql.sql(&format!("REPLACE INTO {TABLE} VALUES ({id}, 0, '', '')"));
+        replace(1).and_then(|_| replace(3)).unwrap();
+        let expected = checksum(mysql).unwrap();
 
-        // The CPU time counts the samples. The fourth is the first to see the last row.
-        let mut samples = 0;
-        let usage = downstream.usage_at_last_row("done", || {
-            samples += 1;
-            match samples {
-                1 | 3 => {
-                    mysql.sql(&format!("REPLACE INTO {TABLE} VALUES ({samples}, 0, '', '')"))?
+        // The CPU time counts the samples, and each of the given ones writes a row.
+        let run = |writing: &[u32], patience| {
+            downstream.reset().unwrap();
+            assert_eq!(checksum(mysql).unwrap(), initial);
+            let sample = |samples: &mut u32| {
+                *samples += 1;
+                if writing.contains(samples) {
+                    replace(*samples)?;
                 }
-                6 => mysql.sql("CREATE DATABASE done")?,
-                _ => String::new(),
+                Ok(Usage { elapsed: Duration::ZERO, cpu: f64::from(*samples), written: 0, peak: 0 })
             };
-            Ok(Usage { elapsed: Duration::ZERO, cpu: f64::from(samples), written: 0, peak: 0 })
-        });
-        assert_eq!((usage.unwrap().cpu, samples), (4.0, 7));
-        assert_eq!(downstream.replace_statements().unwrap(), 2);
-        assert!(downstream.verify(&initial).is_err());
-
-        downstream.reset("done").unwrap();
-        downstream.verify(&initial).unwrap();
-        assert!(!mysql.databases().unwrap().contains(&"done".to_owned()));
+            downstream.measure(&expected, patience, || Ok(0), sample)
+        };
+        let (_, usage) = run(&[1, 3], Duration::from_secs(60)).unwrap();
+        assert_eq!(usage.cpu, 4.0, "the fourth sample is the first after the last row");
+        assert_eq!(downstream.replace_statements().unwrap(), 4);
+        let error = run(&[1], 2 * QUIET_TIME).unwrap_err();
+        assert!(error.to_string().contains("checksum"), "{error}");
     }
 }

@@ -201,6 +201,12 @@ impl Replicator {
         Ok(())
     }
 
+    /// The errors in the logs.
+    pub(super) fn errors(&self) -> String {
+        let logs = String::from_iter(self.processes.iter().map(|(process, _)| process.output()));
+        logs.split_inclusive('\n').filter(|line| line.contains("[ERROR]")).collect()
+    }
+
     /// The time since the first process started, and the sums of CPU time and peak memory. Fails
     /// if a process has ended.
     pub(super) fn usage(&mut self) -> anyhow::Result<Usage> {
