@@ -439,10 +439,11 @@ fn note_on_gap(SourceGap { holder, gap }: &SourceGap) -> String {
     format!("Not searched from {after} to {through}, in {holder}: {}", gap.reason)
 }
 
+/// The JSON field `history` has this text, so it stays as released.
 fn history_line(state: &RescueState) -> String {
     format!(
         "a rescue of it {}",
-        if *state == RescueState::Reverted { "was reverted" } else { "has run" }
+        if *state == RescueState::Reverted { "was taken back" } else { "has run" }
     )
 }
 
