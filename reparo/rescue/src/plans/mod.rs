@@ -289,8 +289,8 @@ impl Plans {
                     continue;
                 };
                 let fate = match (run.reverts, undo.has_rest) {
-                    (true, true) => "was reverted in part",
-                    (true, false) => "was reverted",
+                    (true, true) => "was taken back in part",
+                    (true, false) => "was taken back",
                     (false, _) => "has run",
                 };
                 lines.push((undo.planned_at, format!("a rescue of {part} {fate}")));

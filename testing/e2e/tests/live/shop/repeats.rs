@@ -26,7 +26,7 @@ pub(super) fn wrong_part(site: &mut Site) -> Result<()> {
         let take_back = rescue(&mut case, flags)?;
         case.run(&take_back, 0, "it deletes the rows that the undo has inserted")?;
         case.expect(counts, "0 0")?;
-        case.run(&case.user.first_command.clone(), 0, "a rescue of it was reverted\n")?;
+        case.run(&case.user.first_command.clone(), 0, "a rescue of it was taken back\n")?;
     }
     let right = case.newest("-table shop.riders -where 'id BETWEEN 16 AND 25'")? + " -yes -v";
     ensure!(case.user.transcript.contains("-where selects 10 of"), case.user.transcript);
@@ -37,7 +37,7 @@ pub(super) fn wrong_part(site: &mut Site) -> Result<()> {
     case.run(&case.user.first_command.clone(), 0, "where id BETWEEN 16 AND 25 has run")?;
     case.sql("DROP USER IF EXISTS guest; CREATE USER guest; GRANT PROCESS ON *.* TO guest")?;
     let as_guest = case.user.first_command.replace("root@", "guest@");
-    case.run(&as_guest, 0, "a rescue of it was reverted")?;
+    case.run(&as_guest, 0, "a rescue of it was taken back")?;
     case.sql("GRANT INSERT ON tidb_binlog_reparo.* TO guest")?;
     case.run(&as_guest, 0, "Earlier rescues may be missing")?;
     let whole = case.newest("")? + " -yes";
@@ -165,7 +165,7 @@ pub(super) fn ttl_after_a_reversal(site: &mut Site) -> Result<()> {
     case.sql("UPDATE t SET at = '2100-01-01' WHERE id = 1")?;
     case.user.run(&format!("{take_back} -leave-conflicts"))?;
     case.expect("SELECT COUNT(*) FROM t", "41")?;
-    case.run(&case.user.first_command.clone(), 0, "a rescue of it was reverted in part")?;
+    case.run(&case.user.first_command.clone(), 0, "a rescue of it was taken back in part")?;
     case.run(&of_ddl, 0, "is undone: 59 rows")?;
     for command in case.user.list("")? {
         case.run(&format!("{command} -yes"), 0, "is undone: 0 rows")?;
