@@ -1,6 +1,7 @@
 //! Physical imports, which leave only keys in PD's etcd while they run, and tables that are older
 //! than the binlogs.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
 
@@ -167,6 +168,34 @@ fn ingest(tidb: &StandIn, table: i64, rest_of_key: &[u8]) -> Result<()> {
     with_key(tidb, &name, &rule.to_string(), || Ok(()))
 }
 
+/// Waits until the pump has recorded the end of all ingestions. A restore must be running.
+///
+/// The pump dates an event when it processes it, which can be late on a busy machine. It refreshes
+/// the restore in each step, and only two steps can be caused by the restore itself: its first
+/// listing and its event. So a third step after the last ingestion's has found no event.
+fn wait_for_end_of_ingestions(tidb: &StandIn) -> Result<()> {
+    let idle = async {
+        let registry = Registry::etcd(&[tidb.pd_url()], &TlsConfig::default()).await?;
+        let mut steps = BTreeSet::new();
+        loop {
+            let imports = registry.imports().await?;
+            let last_seen = |is_restore| {
+                let some = imports.iter().filter(|(task, _)| task.is_restore() == is_restore);
+                some.map(|(_, import)| import.last_seen()).max()
+            };
+            steps.extend(last_seen(true));
+            if last_seen(false)
+                .is_some_and(|ingested| steps.iter().filter(|at| **at > ingested).count() >= 3)
+            {
+                return Ok(());
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::runtime::Runtime::new()?
+        .block_on(async { tokio::time::timeout(Duration::from_secs(60), idle).await? })
+}
+
 #[test]
 #[ignore = "needs a server: ./dev test --all"]
 fn an_import_flags_only_its_own_tables() -> Result<()> {
@@ -195,8 +224,7 @@ fn an_import_flags_only_its_own_tables() -> Result<()> {
     ingest(&tidb, imported, b"_r\x80\0\0\0\0\0\0\x01")?;
     let mut during_restore = start;
     with_key(&tidb, "/tidb/brie/import/restore/restore-5c2f", "", || {
-        // BR takes its time to read the backup.
-        std::thread::sleep(Duration::from_millis(500));
+        wait_for_end_of_ingestions(&tidb)?;
         tidb.sql(&format!("CREATE DATABASE {CHECKPOINT}"))?;
         tidb.sql("USE shop; CREATE TABLE `restored` (\n  `id` INT PRIMARY KEY\n)")?;
         during_restore = tidb.now();
