@@ -35,7 +35,7 @@ impl LiveSource {
             "set BINLOG_CLUSTER to a directory with pd-server, tikv-server and tidb-server",
         )?;
         let folder = tempfile::tempdir()?;
-        let mut cluster = TidbCluster::without_tidb(&programs, programs.has_binlogs())?;
+        let mut cluster = TidbCluster::for_benchmarks(&programs, programs.has_binlogs())?;
         let pump_address = format!("127.0.0.1:{}", free_port());
         let pump_flags = vec![
             format!("-addr={pump_address}"),

@@ -25,7 +25,7 @@ const AFTERMATH: Duration = Duration::from_secs(2);
 pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let programs = TidbPrograms::given()?
         .context("set BINLOG_CLUSTER to a directory with pd-server, tikv-server and tidb-server")?;
-    let mut cluster = TidbCluster::without_tidb(&programs, false)?;
+    let mut cluster = TidbCluster::for_benchmarks(&programs, false)?;
     cluster.start(TidbPart::Tidb)?;
     cluster.client().sql(&format!(
         "SET GLOBAL tidb_enable_auto_analyze = 0; SET cte_max_recursion_depth = {TABLE_ROWS}; \

@@ -28,13 +28,8 @@ enable-telemetry = false
 ";
 
 /// By default, TiKV takes almost half of the memory, reserves 5 % of the disk, and needs 80 000
-/// open files. Some versions compress their answers although the client does not ask for it.
-/// Fewer threads make an idle store cheaper.
+/// open files. Fewer threads make an idle store cheaper.
 const TIKV_CONFIG: &str = r#"
-[server]
-grpc-compression-type = "gzip"
-grpc-concurrency = 1
-stats-concurrency = 0
 [storage]
 reserve-space = "0"
 reserve-raft-space = "0"
@@ -49,7 +44,14 @@ capacity = "20GB"
 store-pool-size = 1
 apply-pool-size = 1
 store-io-pool-size = 0
+[server]
+grpc-concurrency = 1
+stats-concurrency = 0
 "#;
+
+/// Continues [`TIKV_CONFIG`] in tests, because some versions of TiKV compress their responses even
+/// if the client does not ask for it.
+const TIKV_GZIP: &str = "grpc-compression-type = 'gzip'\n";
 
 const TIDB_CONFIG: &str = r#"
 enable-telemetry = false
@@ -216,6 +218,14 @@ impl TidbCluster {
         Self::with_tls(programs, sends_binlogs, None)
     }
 
+    /// Like [`Self::without_tidb`], but TiKV does not compress its responses, which is its default.
+    ///
+    /// # Errors
+    /// When a server does not start.
+    pub fn for_benchmarks(programs: &TidbPrograms, sends_binlogs: bool) -> anyhow::Result<Self> {
+        Self::with_tikv_config(programs, sends_binlogs, None, TIKV_CONFIG)
+    }
+
     /// Like [`Self::without_tidb`]. With an `authority`, all ports but that for SQL need one of its
     /// certificates: <https://docs.pingcap.com/tidb/stable/enable-tls-between-components/>.
     ///
@@ -225,6 +235,16 @@ impl TidbCluster {
         programs: &TidbPrograms,
         sends_binlogs: bool,
         authority: Option<&Authority>,
+    ) -> anyhow::Result<Self> {
+        let tikv_config = [TIKV_CONFIG, TIKV_GZIP].concat();
+        Self::with_tikv_config(programs, sends_binlogs, authority, &tikv_config)
+    }
+
+    fn with_tikv_config(
+        programs: &TidbPrograms,
+        sends_binlogs: bool,
+        authority: Option<&Authority>,
+        tikv_config: &str,
     ) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir()?;
         let scheme = if authority.is_some() { "https" } else { "http" };
@@ -248,7 +268,7 @@ impl TidbCluster {
             format!("--peer-urls={scheme}://127.0.0.1:{}", free_port()),
         ];
         let tikv = vec![
-            config("tikv", &format!("{TIKV_CONFIG}[security]\n{tikv_tls}"))?,
+            config("tikv", &format!("{tikv_config}[security]\n{tikv_tls}"))?,
             data_dir("tikv"),
             format!("--pd-endpoints=127.0.0.1:{pd_port}"),
             format!("--addr=127.0.0.1:{}", free_port()),

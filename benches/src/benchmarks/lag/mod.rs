@@ -47,7 +47,7 @@ pub(super) fn binlogs(session: &mut Session) -> anyhow::Result<Report> {
         session.add_report(idle("lag", label, &site, duration(session))?)?;
     }
 
-    let mut cluster = TidbCluster::without_tidb(&programs, false)?;
+    let mut cluster = TidbCluster::for_benchmarks(&programs, false)?;
     cluster.start(TidbPart::Tidb)?;
     cluster.client().sql(NO_AUTO_ANALYZE)?;
     probe::create_table(cluster.client())?;

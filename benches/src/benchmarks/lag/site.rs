@@ -69,7 +69,7 @@ pub(super) struct Source {
 impl Source {
     /// Starts all programs with their default settings.
     pub(super) fn start(programs: &TidbPrograms, setup: &Setup) -> anyhow::Result<Self> {
-        let cluster = TidbCluster::without_tidb(programs, !setup.captures)?;
+        let cluster = TidbCluster::for_benchmarks(programs, !setup.captures)?;
         let mut source = Source {
             pumps: Vec::new(),
             pump_addresses: Vec::new(),
