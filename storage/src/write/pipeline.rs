@@ -4,11 +4,12 @@
 //! After a stall, the watermark may have gigabytes to cover. The copier takes such a *backlog* one
 //! step at a time, while the writer keeps committing. Three rules bound the work in progress:
 //!
-//! - A step covers twice the writes since the previous one, so a backlog shrinks at any write rate.
-//!   After a file's worth of writes during one step, further large prewrites wait for its end. All
-//!   writes wait only if the smaller ones alone reach that limit.
+//! - A step covers at least 1.5 times the writes since the previous one, so a backlog shrinks at any
+//!   write rate. After a file's worth of writes during one step, further large prewrites wait for
+//!   its end. All writes wait only if the smaller ones alone reach that limit.
 //! - While clients are writing, the copier pauses after each step of a backlog. The flusher and all
-//!   consumers follow the copier, and at its full speed they would starve the commits of CPU.
+//!   consumers follow the copier, and together need five times its CPU. A lower priority for them is
+//!   not enough: once no core is idle, each of a commit's thread wakeups waits in a run queue.
 //! - No step begins while the flusher is two files behind.
 //!
 //! The writer stores the watermark with the next batch. So after a crash, the store may start with
@@ -20,6 +21,7 @@
 //!   each commit_ts only after the prewrite is acknowledged.
 
 use std::mem::take;
+use std::num::NonZero;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,15 +39,19 @@ use crate::write::worker::{Wait, Worker};
 
 /// How much an ordinary step may copy. Anything beyond that is a backlog.
 const STEP_BYTES: usize = 2 << 20;
-/// How much a step of a backlog copies, and the pause after it while clients are writing. This
-/// throttles the copy to about 60 MB/s, plus twice the write rate.
+/// How much a step of a backlog copies, unless the write rate requires more.
 const BACKLOG_STEP_BYTES: usize = 256 << 10;
-const BACKLOG_PAUSE: Duration = Duration::from_millis(4);
 
 /// Even in an idle store, watermark updates slowly fill the WAL. Once they add up to
 /// `prewrite_flush_bytes` divided by this number, everything is flushed, so that RocksDB can delete
 /// the old WAL. By default, this happens after 5 MiB, or about 70,000 updates.
 const WATERMARK_FLUSH_DIVISOR: usize = 32;
+
+/// The pause after each step of a backlog while clients are writing. It throttles the copy to about
+/// 8 MB/s per core, and to 64 MB/s at most, because flushes also compete with commits for the disk.
+fn backlog_pause(cores: NonZero<usize>) -> Duration {
+    Duration::from_millis(32) / cores.get().min(8) as u32
+}
 
 pub(super) struct Pipeline {
     shared: Arc<Shared>,
@@ -63,6 +69,7 @@ pub(super) struct Pipeline {
     last_cycle_at: Duration,
     /// Whether the last step has left a backlog.
     has_backlog: bool,
+    backlog_pause: Duration,
     /// How much of the current backlog is copied.
     copied_backlog_bytes: usize,
     /// Whether a backlog of more than a file has ended since the last cycle. Its prewrites take
@@ -74,6 +81,7 @@ impl Pipeline {
     pub(super) fn start(shared: &Arc<Shared>, db: &Arc<Db>) -> Result<Self, Error> {
         let mut copier = Copier::new(Arc::clone(db));
         let flusher_db = Arc::clone(db);
+        let cores = std::thread::available_parallelism().unwrap_or(NonZero::<usize>::MIN);
         Ok(Pipeline {
             copier: Worker::start("copier", shared, move |shared, step| {
                 copier.run_step(shared, step)
@@ -89,6 +97,7 @@ impl Pipeline {
             deletions: Vec::new(),
             last_cycle_at: shared.clock.monotonic(),
             has_backlog: false,
+            backlog_pause: backlog_pause(cores),
             copied_backlog_bytes: 0,
             has_backlog_to_free: false,
         })
@@ -166,7 +175,7 @@ impl Pipeline {
         let committed_bytes = take(&mut self.committed_bytes);
         self.large_bytes = 0;
         let base_bytes = if self.has_backlog { BACKLOG_STEP_BYTES } else { STEP_BYTES };
-        let step_bytes = base_bytes.min(shared.tuning.log_file_bytes) + 2 * committed_bytes;
+        let step_bytes = base_bytes.min(shared.tuning.log_file_bytes).max(committed_bytes * 3 / 2);
         loop {
             let mut pairing = shared.pairing.lock();
             let Some(mut advance) = pairing.advance(step_bytes as u64) else { return Ok(()) };
@@ -177,7 +186,7 @@ impl Pipeline {
             if !advance.records.is_empty() {
                 let deletions = Vec::with_capacity(advance.records.len());
                 let records = advance.records;
-                let pause = (self.has_backlog && committed_bytes > 0).then_some(BACKLOG_PAUSE);
+                let pause = (self.has_backlog && committed_bytes > 0).then_some(self.backlog_pause);
                 self.copier.submit(Step { records, watermark, pause, bytes: 0, deletions });
                 return Ok(());
             }
@@ -277,5 +286,19 @@ impl Pipeline {
             captured_through,
             ..cycle
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_copy_rate_of_a_backlog_grows_with_the_cores_up_to_a_limit() {
+        let megabytes_per_second = |cores| {
+            let pause = backlog_pause(NonZero::new(cores).unwrap());
+            BACKLOG_STEP_BYTES as u128 / pause.as_micros()
+        };
+        assert_eq!([1, 2, 8, 9, usize::MAX].map(megabytes_per_second), [8, 16, 65, 65, 65]);
     }
 }

@@ -182,8 +182,13 @@ fn the_backlog_shrinks_however_many_prewrites_arrive() {
         catching_up.step();
         assert_eq!(excess.recv_timeout(PATIENCE), Ok(Ok(())));
         catching_up.step();
-        let copied = rows(&catching_up.store).len();
-        assert_eq!(copied, 4 * RECORDS_PER_STEP, "the second step adds twice the writes");
+        // A step ends with the record that reaches its size.
+        let second_step = rows(&catching_up.store).len() - RECORDS_PER_STEP;
+        let expected = RECORDS_PER_STEP * 3 / 2;
+        assert!(
+            (expected..=expected + 1).contains(&second_step),
+            "the second step has {second_step} records, and must cover 1.5 times the writes"
+        );
     }
 }
 
