@@ -8,6 +8,7 @@
 //! RocksDB's `SstFileManager` can also delete incrementally, but its C API fixes the step at 64
 //! MiB, and it truncates a file even if another process is reading it.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
@@ -79,7 +80,7 @@ impl HeldFiles {
             if files.len() < max_files
                 && files.iter().all(|file| file.path() != path)
                 && let Some(file) = HeldFile::open(&path)
-                && *self.has_thread.get_or_init(|| start_thread(Arc::downgrade(&self.files)))
+                && *self.has_thread.get_or_init(|| start_thread(Arc::downgrade(&self.files), free))
             {
                 files.push(file);
             }
@@ -114,13 +115,21 @@ fn take_deleted(files: &Weak<Files>) -> Option<HeldFile> {
     files.upgrade()?.lock().extract_if(.., |file| file.is_deleted()).next()
 }
 
-/// Spawns the background thread, which exits when the database is closed.
-fn start_thread(files: Weak<Files>) -> bool {
+/// `busy_for` is how long the thread has been freeing files without a break.
+fn free(file: HeldFile, busy_for: Duration) {
+    if busy_for < HURRY_AFTER { file.free() } else { file.free_in_a_hurry() }
+}
+
+/// Spawns the background thread, which exits when the database is closed. It survives a panic,
+/// because the held files would otherwise keep their disk space until then.
+fn start_thread(files: Weak<Files>, free: fn(HeldFile, Duration)) -> bool {
     let free_until_closed = move || {
         while files.strong_count() > 0 {
             let begun = Instant::now();
             while let Some(file) = take_deleted(&files) {
-                if begun.elapsed() < HURRY_AFTER { file.free() } else { file.free_in_a_hurry() }
+                if catch_unwind(AssertUnwindSafe(|| free(file, begun.elapsed()))).is_err() {
+                    tracing::error!("panic while freeing a deleted file; it was freed at once");
+                }
             }
             std::thread::sleep(POLL_INTERVAL);
         }
@@ -157,8 +166,27 @@ mod tests {
         held.hold(paths.clone());
         assert_eq!(held.files.lock().len(), MAX_FILES);
         paths[1..].iter().for_each(|path| fs::remove_file(path).unwrap());
+        wait_until_at_most(&held.files, 1);
+    }
+
+    #[test]
+    fn a_panic_does_not_stop_the_freeing_of_other_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let deleted = |name: &str| {
+            let path = dir.path().join(name);
+            File::create(&path).unwrap().set_len(FREEING_STEP_BYTES + 1).unwrap();
+            let file = HeldFile::open(&path).unwrap();
+            fs::remove_file(&path).unwrap();
+            file
+        };
+        let files = Arc::new(Mutex::new(vec![deleted("first"), deleted("second")]));
+        assert!(start_thread(Arc::downgrade(&files), |_, _| panic!("injected")));
+        wait_until_at_most(&files, 0);
+    }
+
+    fn wait_until_at_most(files: &Files, count: usize) {
         let begun = Instant::now();
-        while held.files.lock().len() > 1 {
+        while files.lock().len() > count {
             assert!(begun.elapsed() < Duration::from_secs(60), "the descriptors stay");
             std::thread::sleep(POLL_INTERVAL);
         }
