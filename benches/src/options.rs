@@ -70,7 +70,7 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 1)]
     pub(crate) seed: u64,
     /// Directory for the data, kept at the end [default: a temporary directory, deleted at the end]
-    #[arg(long)]
+    #[arg(long, value_parser = absolute_path)]
     pub(crate) db: Option<PathBuf>,
     /// Address of the pump that the grpc benchmarks measure: ours or the Go implementation.
     #[arg(long, default_value = "127.0.0.1:8250")]
@@ -128,6 +128,11 @@ fn duration(text: &str) -> Result<Duration, String> {
         Ok(seconds) => Ok(Duration::from_secs(seconds)),
         Err(_) => parse_retention(text).map_err(|error| error.to_string()),
     }
+}
+
+/// Child processes run in other working directories.
+fn absolute_path(text: &str) -> std::io::Result<PathBuf> {
+    std::path::absolute(text)
 }
 
 fn millis(text: &str) -> Result<Duration, std::num::ParseIntError> {

@@ -18,11 +18,11 @@ fn sibling(name: &str) -> PathBuf {
     program().with_file_name(name)
 }
 
-/// Runs `binlog-bench --json`. Returns the reports.
+/// Runs `binlog-bench --json`, with `dir` given as a relative path. Returns the reports.
 fn run(dir: &Path, arguments: &[&str]) -> Vec<Value> {
     let output = Command::new(program())
-        .args(["--json", "--db"])
-        .arg(dir)
+        .current_dir(dir)
+        .args(["--json", "--db=."])
         .args(arguments)
         .output()
         .expect("binlog-bench starts");

@@ -1,6 +1,7 @@
 //! A pump in capture mode and a drainer replicate a fake cluster in which every table has its own
 //! region, as in a deployment with one database per tenant. The downstream is SQLite.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -55,12 +56,18 @@ pub(super) fn measure(session: &Session, tables: u64) -> Result<Vec<(&'static st
         }
         site.sync(nodes)
     })?);
-    let ddl_cpu = above_idle(nodes.cpu_of(|nodes| {
-        (tables..tables + DDLS).for_each(|table| site.create_table(table));
-        site.sync(nodes)
-    })?);
+    let mut cpu_to_create = |new_tables: Range<u64>| {
+        let create = |nodes: &mut Nodes| {
+            new_tables.for_each(|table| site.create_table(table));
+            site.sync(nodes)
+        };
+        nodes.cpu_of(create).map(above_idle)
+    };
+    // At its first DDL, a drainer rebuilds its view of the whole schema.
+    let first_ddl_cpu = cpu_to_create(tables..tables + 1)?;
+    let ddl_cpu = cpu_to_create(tables + 1..tables + 1 + DDLS)?;
     let expected = written.len() as u64 * WRITES_PER_TABLE;
-    site.check_replica(&written, tables + DDLS - 1)?;
+    site.check_replica(&written, tables + DDLS)?;
     let lag = site.measure_lag(&mut nodes, duration)?.summary().0;
     let first_peak = nodes.peak_bytes()?;
     nodes.stop()?;
@@ -74,6 +81,7 @@ pub(super) fn measure(session: &Session, tables: u64) -> Result<Vec<(&'static st
         ("idle % of a core", 100.0 * idle_share),
         ("cpu us/write", write_cpu * 1e6 / expected as f64),
         ("cpu ms/DDL", ddl_cpu * 1e3 / DDLS as f64),
+        ("cpu ms of the first DDL", first_ddl_cpu * 1e3),
         ("lag p50 ms", lag.p50 as f64 / 1e3),
         ("lag max ms", lag.max as f64 / 1e3),
         ("pump and drainer MB", peak as f64 / 1e6),

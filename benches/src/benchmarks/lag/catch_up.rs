@@ -28,7 +28,10 @@ const CHECKSUM: &str = "SELECT COUNT(*), SUM(CRC32(CONCAT_WS(',', id, k, c, pad)
 
 pub(crate) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let programs = tidb_programs()?;
-    ensure!(programs.has_binlogs(), "this TiDB sends no binlogs, which the original needs");
+    ensure!(
+        programs.has_binlogs(),
+        "this TiDB sends no binlogs, which the Go implementation needs"
+    );
     let dir = session.options.original.as_ref().context("catch-up needs --original")?;
     let rows = session.options.num.next_multiple_of(TRANSACTION_ROWS);
     let original = measure(&programs, Setup::original(dir)?, rows)?;
@@ -43,9 +46,9 @@ pub(crate) fn run(session: &mut Session) -> anyhow::Result<Report> {
             .with("speed/original", original.elapsed.div_duration_f64(ours.elapsed))
             .with("cpu/original", ours.cpu / original.cpu)
     };
-    session.add_report(report(&original.drainer, "the original's drainer"))?;
+    session.add_report(report(&original.drainer, "Go drainer"))?;
     session.add_report(beside(&ours.drainer, &original.drainer, "our drainer"))?;
-    session.add_report(report(&original.reparo, "the original's reparo"))?;
+    session.add_report(report(&original.reparo, "Go reparo"))?;
     Ok(beside(&ours.reparo, &original.reparo, "our reparo"))
 }
 

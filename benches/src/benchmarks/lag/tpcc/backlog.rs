@@ -35,7 +35,10 @@ pub(super) struct Backlog {
 impl Backlog {
     pub(super) fn load(setup: &Setup, seed: u64) -> Result<Self> {
         let programs = tidb_programs()?;
-        ensure!(programs.has_binlogs(), "this TiDB sends no binlogs, which the original needs");
+        ensure!(
+            programs.has_binlogs(),
+            "this TiDB sends no binlogs, which the Go implementation needs"
+        );
         let source = Source::start(&programs, setup)?;
         let before_load = source.cluster.now()?;
         let rows = Rows::create(source.cluster.client(), SmallRng::seed_from_u64(seed))?;

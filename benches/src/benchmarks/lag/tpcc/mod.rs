@@ -59,9 +59,9 @@ const OURS: [Contender; 2] = [
     },
 ];
 const ORIGINALS: [Contender; 2] = [
-    Contender { name: "the original", ..DEFAULTS },
+    Contender { name: "Go drainer", ..DEFAULTS },
     Contender {
-        name: "the original, tuned",
+        name: "Go drainer, tuned",
         syncer_keys: "worker-count = 64\ntxn-batch = 100",
         to_keys: "merge = true",
         ..DEFAULTS
