@@ -47,10 +47,15 @@ const BACKLOG_STEP_BYTES: usize = 256 << 10;
 /// the old WAL. By default, this happens after 5 MiB, or about 70,000 updates.
 const WATERMARK_FLUSH_DIVISOR: usize = 32;
 
-/// The pause after each step of a backlog while clients are writing. It throttles the copy to about
-/// 8 MB/s per core, and to 64 MB/s at most, because flushes also compete with commits for the disk.
-fn backlog_pause(cores: NonZero<usize>) -> Duration {
-    Duration::from_millis(32) / cores.get().min(8) as u32
+/// The pause after a step of a backlog, given the number of `writes` during the previous step and
+/// its pause.
+///
+/// Under a light load, it limits the copy to 64 MB/s, because flushes compete with commits for the
+/// disk. From about 2000 writes per second and core, each pause collects enough writes to lengthen
+/// the next one, until the copy is down to 8 MB/s per core.
+fn backlog_pause(writes: usize, cores: NonZero<usize>) -> Option<Duration> {
+    let for_cpu = Duration::from_micros((500 * writes.min(64) / cores) as u64);
+    (writes > 0).then(|| for_cpu.max(Duration::from_millis(4)))
 }
 
 pub(super) struct Pipeline {
@@ -58,7 +63,10 @@ pub(super) struct Pipeline {
     db: Arc<Db>,
     copier: Worker<Step>,
     flusher: Worker<Cycle>,
-    /// The size of the writes that were committed since the last step began.
+    cores: NonZero<usize>,
+    /// The number of writes that were committed since the last step began.
+    committed_writes: usize,
+    /// Their size.
     committed_bytes: usize,
     /// The part of `committed_bytes` that came from large prewrites.
     large_bytes: usize,
@@ -69,7 +77,6 @@ pub(super) struct Pipeline {
     last_cycle_at: Duration,
     /// Whether the last step has left a backlog.
     has_backlog: bool,
-    backlog_pause: Duration,
     /// How much of the current backlog is copied.
     copied_backlog_bytes: usize,
     /// Whether a backlog of more than a file has ended since the last cycle. Its prewrites take
@@ -81,7 +88,6 @@ impl Pipeline {
     pub(super) fn start(shared: &Arc<Shared>, db: &Arc<Db>) -> Result<Self, Error> {
         let mut copier = Copier::new(Arc::clone(db));
         let flusher_db = Arc::clone(db);
-        let cores = std::thread::available_parallelism().unwrap_or(NonZero::<usize>::MIN);
         Ok(Pipeline {
             copier: Worker::start("copier", shared, move |shared, step| {
                 copier.run_step(shared, step)
@@ -91,19 +97,21 @@ impl Pipeline {
             })?,
             shared: Arc::clone(shared),
             db: Arc::clone(db),
+            cores: std::thread::available_parallelism().unwrap_or(NonZero::<usize>::MIN),
+            committed_writes: 0,
             committed_bytes: 0,
             large_bytes: 0,
             log_bytes: 0,
             deletions: Vec::new(),
             last_cycle_at: shared.clock.monotonic(),
             has_backlog: false,
-            backlog_pause: backlog_pause(cores),
             copied_backlog_bytes: 0,
             has_backlog_to_free: false,
         })
     }
 
     pub(super) fn count_write(&mut self, bytes: usize, is_large: bool) {
+        self.committed_writes += 1;
         self.committed_bytes += bytes;
         self.large_bytes += if is_large { bytes } else { 0 };
     }
@@ -173,6 +181,7 @@ impl Pipeline {
     fn start_step(&mut self, committer: &mut Committer) -> Result<(), Error> {
         let shared = Arc::clone(&self.shared);
         let committed_bytes = take(&mut self.committed_bytes);
+        let pause = backlog_pause(take(&mut self.committed_writes), self.cores);
         self.large_bytes = 0;
         let base_bytes = if self.has_backlog { BACKLOG_STEP_BYTES } else { STEP_BYTES };
         let step_bytes = base_bytes.min(shared.tuning.log_file_bytes).max(committed_bytes * 3 / 2);
@@ -186,7 +195,7 @@ impl Pipeline {
             if !advance.records.is_empty() {
                 let deletions = Vec::with_capacity(advance.records.len());
                 let records = advance.records;
-                let pause = (self.has_backlog && committed_bytes > 0).then_some(self.backlog_pause);
+                let pause = pause.filter(|_| self.has_backlog);
                 self.copier.submit(Step { records, watermark, pause, bytes: 0, deletions });
                 return Ok(());
             }
@@ -293,12 +302,22 @@ impl Pipeline {
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_copy_rate_of_a_backlog_grows_with_the_cores_up_to_a_limit() {
-        let megabytes_per_second = |cores| {
-            let pause = backlog_pause(NonZero::new(cores).unwrap());
-            BACKLOG_STEP_BYTES as u128 / pause.as_micros()
+    /// The copy rate in MB/s that the pauses settle at, if a step takes a millisecond.
+    fn copy_rate(writes_per_second: u32, cores: usize) -> u128 {
+        let step = Duration::from_millis(1);
+        let next = |pause: Duration| {
+            let writes = ((step + pause) * writes_per_second).as_secs_f64().ceil() as usize;
+            backlog_pause(writes, NonZero::new(cores).unwrap()).unwrap_or_default()
         };
-        assert_eq!([1, 2, 8, 9, usize::MAX].map(megabytes_per_second), [8, 16, 65, 65, 65]);
+        let pause = (0..100).fold(Duration::ZERO, |pause, _| next(pause));
+        BACKLOG_STEP_BYTES as u128 / (step + pause).as_micros()
+    }
+
+    #[test]
+    fn a_backlog_is_copied_more_slowly_the_busier_the_cores_are() {
+        let rates = |cores| [0, 200, 3000, 10_000, 1_000_000].map(|load| copy_rate(load, cores));
+        assert_eq!(rates(2), [262, 52, 52, 15, 15]);
+        assert_eq!(rates(4), [262, 52, 52, 29, 29]);
+        assert_eq!(rates(16), [262, 52, 52, 52, 52]);
     }
 }
