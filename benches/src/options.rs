@@ -30,7 +30,7 @@ pub(crate) struct Options {
         default_value = "fillsync,rawappend,readseq,rawiterate,readrange,reopen"
     )]
     pub(crate) benchmarks: Vec<String>,
-    /// Number of transactions.
+    /// Number of transactions. Concurrent writers round it up to a multiple of --threads.
     #[arg(long, default_value_t = 200_000)]
     pub(crate) num: u64,
     /// Write for this long, instead of --num transactions: 30 (seconds), 5m.
@@ -39,7 +39,7 @@ pub(crate) struct Options {
     /// How long fillgc keeps records: 20 (seconds), 5m.
     #[arg(long, default_value = "20", value_parser = duration)]
     pub(crate) retention: Duration,
-    /// Uncompressed bytes of payload in a transaction.
+    /// Uncompressed bytes of payload in a transaction, rounded to whole rows.
     #[arg(long, default_value_t = 1024)]
     pub(crate) value_size: usize,
     /// The rows in the payloads of the store and gRPC benchmarks.

@@ -27,6 +27,26 @@ pub(crate) struct Session {
     dir: PathBuf,
 }
 
+/// What the grpc benchmarks read.
+pub(crate) struct RangeToRead {
+    pub(crate) after: u64,
+    pub(crate) transactions: u64,
+    /// All of them were committed before this timestamp.
+    through: u64,
+}
+
+impl RangeToRead {
+    /// Fails if a reader that has `read` transactions up to `commit_ts` would wait forever.
+    pub(crate) fn ensure_more_after(&self, commit_ts: u64, read: u64) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            commit_ts <= self.through,
+            "the pump has only {read} of {} transactions: lower --num, or run grpcwrite first",
+            self.transactions
+        );
+        Ok(())
+    }
+}
+
 impl Session {
     pub(crate) fn new(options: Options) -> Self {
         let temporary =
@@ -75,9 +95,11 @@ impl Session {
         Ok(self.pump.insert(pump).target())
     }
 
-    /// What the grpc benchmarks read: the transactions after this timestamp, and how many.
-    pub(crate) fn range_to_read(&self) -> (u64, u64) {
-        self.written.map_or((0, self.options.num), |written| (written.after, written.transactions))
+    pub(crate) fn range_to_read(&self) -> RangeToRead {
+        let (after, transactions) = self
+            .written
+            .map_or((0, self.options.num), |written| (written.after, written.transactions));
+        RangeToRead { after, transactions, through: rpc::WallOracle::new().next() }
     }
 
     /// Stops the pump that this program started, if any, so that all its data is flushed. Returns

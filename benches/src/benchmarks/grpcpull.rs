@@ -10,22 +10,24 @@ use crate::session::Session;
 
 pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let target = session.connect_pump()?;
-    let (after, wanted) = session.range_to_read();
+    let range = session.range_to_read();
     rpc::runtime()?.block_on(async {
         let channel = rpc::connect(&target.addr).await?;
         let mut client = PumpClient::new(channel).max_decoding_message_size(usize::MAX);
         let meter = Meter::start(target.pid)?;
-        let start_from = Some(Pos { suffix: 0, offset: after.cast_signed() });
+        let start_from = Some(Pos { suffix: 0, offset: range.after.cast_signed() });
         let request = PullBinlogReq { cluster_id: target.cluster_id, start_from };
         let mut stream = client.pull_binlogs(request).await?.into_inner();
         let mut records = 0;
         let mut bytes = 0;
-        while records < wanted {
+        while records < range.transactions {
             let Some(response) = stream.message().await? else { break };
             let entity = response.entity.unwrap_or_default();
             let meta = entity.meta.unwrap_or_default();
-            // Skip fake binlogs.
-            if meta.start_ts != meta.commit_ts {
+            let is_fake = meta.start_ts == meta.commit_ts;
+            if is_fake {
+                range.ensure_more_after(meta.commit_ts.cast_unsigned(), records)?;
+            } else {
                 records += 1;
                 bytes += entity.payload.len() as u64;
             }

@@ -1,10 +1,12 @@
-//! The baseline of readseq: reads the same data with a RocksDB iterator.
+//! The baseline of readseq: reads the same data with a RocksDB iterator. It does not decompress
+//! payloads of 8 KiB or more, which the store compresses itself.
 
 use anyhow::Context as _;
 
 use crate::process::Meter;
 use crate::report::Report;
 use crate::session::Session;
+use crate::store;
 
 pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let dir = session.store_dir()?;
@@ -16,14 +18,19 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let mut reading = rocksdb::ReadOptions::default();
     reading.set_readahead_size(4 << 20);
     let mut iterator = db.raw_iterator_cf_opt(log, reading);
-    let mut records = 0_u64;
-    let mut bytes = 0_u64;
     iterator.seek_to_first();
-    while let Some((_, value)) = iterator.item() {
-        records += 1;
-        bytes += value.len() as u64;
+    while let Some(entry) = iterator.item() {
+        std::hint::black_box(entry);
         iterator.next();
     }
     iterator.status()?;
-    Ok(Report::new("rawiterate", records, bytes, &meter.usage()?))
+    let usage = meter.usage()?;
+    drop(iterator);
+    drop(db);
+
+    // An entry may be a compressed fragment, so only the store can count records and payload.
+    let store = store::open(&dir)?;
+    let (records, bytes) = store::scan(&store, store::readable(&store))?;
+    store.close()?;
+    Ok(Report::new("rawiterate", records, bytes, &usage))
 }

@@ -112,6 +112,27 @@ fn grpc_benchmarks_measure_a_pump_and_a_bare_server() {
 }
 
 #[test]
+fn a_reader_fails_if_the_pump_has_too_few_transactions() {
+    let pump = format!("--pump={}", sibling("pump").display());
+    for name in ["grpcscan", "grpcpull"] {
+        let arguments = [&format!("--benchmarks={name}"), "--num=5", &pump];
+        let output = Command::new(program()).args(arguments).output().unwrap();
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && error.contains("only 0 of 5"), "{name}: {error}");
+    }
+}
+
+#[test]
+fn a_scan_and_its_baseline_count_the_same_uncompressed_bytes() {
+    let dir = tempfile::tempdir().unwrap();
+    let names = "--benchmarks=fillsync,readseq,rawiterate";
+    let reports = run(dir.path(), &[names, "--num=2", "--threads=1", "--value-size=3000000"]);
+    for name in ["operations", "payload_bytes"] {
+        assert_eq!(figure(&reports[2], name), figure(&reports[1], name), "{name}");
+    }
+}
+
+#[test]
 fn the_watcher_finds_every_accident_of_many_tables_within_its_budgets() {
     let dir = tempfile::tempdir().unwrap();
     // The samples of all their transactions would take 90 MB.

@@ -51,6 +51,10 @@ pub(super) const PHASES: [Phase; 12] = [
     phase("end", Activity::Nothing, 27.5..MINUTES),
 ];
 
+pub(super) fn stalls() -> impl Iterator<Item = &'static Phase> {
+    PHASES.iter().filter(|phase| phase.activity == Activity::Stall)
+}
+
 /// Converts between the minutes of a run and real time.
 #[derive(Clone, Copy)]
 pub(super) struct RunClock {

@@ -6,16 +6,18 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::phases::{Activity, CALM, MINUTES, PHASES, Phase, RETENTION_MINUTES, RunClock};
+use super::phases::{Activity, CALM, MINUTES, PHASES, Phase, RETENTION_MINUTES, RunClock, stalls};
 use super::samples::{FOLLOWERS, Sample};
 use crate::latency::{Latencies, Percentiles};
 use crate::plot::{self, Panel};
-use crate::summary;
+use crate::{report, summary};
 
 /// The number of percentile points that the plot has per minute.
 const POINTS_PER_MINUTE: f64 = 6.0;
 /// Memory usage rises and falls with each flush, so it is averaged over this window.
 const MEMORY_MINUTES: f64 = 2.0;
+/// A backlog is copied once the watermark lags by less than this many seconds.
+const CAUGHT_UP_SECONDS: f64 = 1.0;
 
 pub(super) struct Results<'a> {
     pub(super) clock: RunClock,
@@ -62,12 +64,27 @@ impl Results<'_> {
         size * (at.written_transactions - expired.map_or(0.0, |sample| sample.written_transactions))
     }
 
+    /// The minute at which the backlog of a stall is copied. `None`: the run has ended first.
+    fn end_of_backlog(&self, stall: &Phase) -> Option<f64> {
+        let mut later = self.samples_in(stall.minutes.end..MINUTES);
+        // The Go pump does not report its watermark, so its reader's lag stands in.
+        let lag = |sample: &Sample| sample.watermark_lag.min(sample.lags[0]);
+        later.find(|sample| lag(sample) < CAUGHT_UP_SECONDS).map(|sample| sample.minute)
+    }
+
+    /// A slow copy can outlast the phases that are planned for it.
+    fn has_backlog(&self, phase: &Phase) -> bool {
+        let lasts_into_phase = |stall: &Phase| {
+            stall.minutes.end <= phase.minutes.start
+                && self.end_of_backlog(stall).is_none_or(|end| end > phase.minutes.start)
+        };
+        phase.activity == Activity::CatchUp || stalls().any(lasts_into_phase)
+    }
+
     /// The worst p99 of the phases that copy a backlog, divided by the median p99 of all others.
     fn backlog_penalty(&self) -> f64 {
-        let p99s = |copies_backlog| {
-            let phases = PHASES
-                .iter()
-                .filter(move |phase| (phase.activity == Activity::CatchUp) == copies_backlog);
+        let p99s = |has_backlog| {
+            let phases = PHASES.iter().filter(move |phase| self.has_backlog(phase) == has_backlog);
             phases.map(|phase| millis(self.percentiles(&phase.minutes).p99))
         };
         max_of(p99s(true)) / summary::median(p99s(false).collect())
@@ -96,6 +113,14 @@ impl Results<'_> {
                 "disk/retained",
                 max_of(samples.map(|one| one.disk_bytes / self.retained_bytes(one))),
             );
+        }
+        for stall in stalls() {
+            let Some(end) = self.end_of_backlog(stall) else {
+                report::print_error(&format!("the backlog of the {} outlasts the run", stall.name));
+                continue;
+            };
+            let seconds = (end - stall.minutes.end) * self.clock.minute.as_secs_f64();
+            figures.push((format!("{}: s to copy the backlog", stall.name), seconds));
         }
         let memory = self.memory_before(CALM.minutes.end);
         figures.extend([

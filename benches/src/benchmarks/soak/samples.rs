@@ -20,6 +20,8 @@ pub(super) struct Sample {
     pub(super) written_transactions: f64,
     /// The compressed size of a record in the files of `log`.
     pub(super) bytes_per_record: f64,
+    /// In seconds. It grows during a stall, and shrinks while the backlog is copied.
+    pub(super) watermark_lag: f64,
     /// Seconds behind the writes, for each of [`FOLLOWERS`].
     pub(super) lags: [f64; 4],
 }
@@ -65,6 +67,7 @@ pub(super) fn collect(
                 }
                 _ => f64::NAN,
             },
+            watermark_lag: stalled,
             lags: [
                 seconds(traffic.oracle.next()) - seconds(reader.commit_ts.load(Ordering::Relaxed)),
                 stalled + metric("binlog_pump_task_lag_seconds{task=\"watcher\"}"),

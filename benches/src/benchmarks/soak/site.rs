@@ -26,6 +26,8 @@ use crate::rpc::{self, Target, WallOracle};
 use crate::session::Session;
 use crate::{reparo, report};
 
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
+
 pub(super) struct Site {
     pub(super) target: Target,
     /// `None` for the pump at `--addr`, which receives only the RPCs of the Go implementation.
@@ -105,7 +107,7 @@ impl Site {
         };
         loop {
             match self.read_one_stream(position, end).await {
-                Err(error) if has_moved_to_archive(&error) => {}
+                Err(error) if has_moved_to_archive(&error) => tokio::time::sleep(RETRY_PAUSE).await,
                 result => return result,
             }
         }
@@ -182,9 +184,14 @@ impl Site {
                     passes += 1.0;
                 }
             };
-            tokio::time::timeout_at(clock.at(phase.minutes.end).into(), repeat)
-                .await
-                .unwrap_or(Ok(()))?;
+            let ended = tokio::time::timeout_at(clock.at(phase.minutes.end).into(), repeat).await;
+            let has_finished = ended.ok().transpose()?.is_some();
+            if !has_finished && passes == 0.0 {
+                report::print_error(&format!(
+                    "the {} did not finish within its phase, so the results understate its effect",
+                    phase.name
+                ));
+            }
             if matches!(phase.activity, Activity::ColdScans | Activity::Searches) {
                 figures.push((format!("{}: whole passes", phase.name), passes));
             }

@@ -14,7 +14,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
-use super::phases::{Activity, MINUTES, PHASES, RunClock};
+use super::phases::{MINUTES, RunClock, stalls};
 use crate::benchmarks::index::{VERSION, row, table};
 use crate::latency::Latencies;
 use crate::options::Options;
@@ -162,7 +162,7 @@ impl Traffic {
     /// Leaves a prewrite unresolved, like a TiDB that crashes during COMMIT.
     pub(super) async fn stall(&self, clock: RunClock) -> Result<()> {
         let mut session = self.session(0);
-        for phase in PHASES.iter().filter(|phase| phase.activity == Activity::Stall) {
+        for phase in stalls() {
             clock.sleep_until(phase.minutes.start).await;
             let prewrite = self.prewrite(false);
             session.send(&prewrite).await?;

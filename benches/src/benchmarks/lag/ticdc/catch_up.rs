@@ -127,12 +127,17 @@ pub(crate) fn run(session: &mut Session) -> anyhow::Result<Report> {
     session.add_all_but_last(reports)
 }
 
+/// The indexes into [`TOOLS`] of all runs. Each round begins with another tool, so that none is
+/// always the first to read a backlog.
+fn turns() -> impl Iterator<Item = usize> {
+    (0..ROUNDS).flat_map(|round| (0..TOOLS.len()).map(move |at| (2 * round + at) % TOOLS.len()))
+}
+
 /// Returns a report for each tool that has a valid run.
 fn measure(testbed: &Testbed, workload: Workload, rows: u64) -> anyhow::Result<Vec<Report>> {
     let (upstream, downstream) = (testbed.cluster().client(), &testbed.downstream);
     let after = testbed.cluster().now()?;
-    let turns = TOOLS.iter().enumerate().cycle().take(ROUNDS * TOOLS.len());
-    let starts = turns.map(|(index, tool)| Ok((index, tool.prepare(testbed, after)?)));
+    let starts = turns().map(|index| Ok((index, TOOLS[index].prepare(testbed, after)?)));
     let starts = starts.collect::<anyhow::Result<Vec<_>>>()?;
     downstream.save_initial_rows()?;
 
@@ -212,6 +217,11 @@ fn with_ratios(mut report: Report, ours: &[Usage], theirs: &[Usage]) -> Report {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_round_runs_all_tools_and_begins_with_another() {
+        assert_eq!(Vec::from_iter(turns()), [0, 1, 2, 3, 4, 2, 3, 4, 0, 1, 4, 0, 1, 2, 3]);
+    }
 
     #[test]
     fn ratios_compare_the_runs_of_one_round() {

@@ -16,7 +16,8 @@ const CHECKSUM: &str =
 const INSERT_ROWS: u64 = 20_000;
 /// The resolution of the measured times.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The checksum takes CPU from the tool, so it is computed only after this long without a write.
+/// The checksum takes CPU from the tool, so it is computed only after this long without a write
+/// or a checksum.
 const QUIET_TIME: Duration = Duration::from_secs(1);
 
 /// Creates sysbench's table with the ids 1 to `rows`. Every server gets the same rows.
@@ -107,6 +108,7 @@ impl Downstream {
         let mut tool = start()?;
         let mut written_at = Instant::now();
         let mut at_last_write = None;
+        let mut checked_at = written_at;
         loop {
             sleep(POLL_INTERVAL);
             let before = std::mem::replace(&mut writes, count_writes()?);
@@ -114,10 +116,15 @@ impl Downstream {
             if writes != before {
                 written_at = Instant::now();
                 at_last_write = Some(usage);
-            } else if let Some(usage) = at_last_write.filter(|_| written_at.elapsed() > QUIET_TIME)
-                && checksum(self.client())? == expected
+            } else if let Some(final_usage) = at_last_write
+                && written_at.max(checked_at).elapsed() > QUIET_TIME
             {
-                return Ok((tool, usage));
+                if checksum(self.client())? == expected {
+                    return Ok((tool, final_usage));
+                }
+                // The tool has paused, or has not committed its last rows yet.
+                at_last_write = Some(usage);
+                checked_at = Instant::now();
             }
             ensure!(
                 written_at.elapsed() < patience,
