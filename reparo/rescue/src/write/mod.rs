@@ -359,7 +359,7 @@ impl Writer<'_> {
         let ids = named().map(|plan| if plan.part.is_some() { &*plan.id } else { &*plan.incident });
         let ids = Vec::from_iter(ids).join(",");
         notes.push(format!(
-            "To take the rescue back: {} -revert {ids}",
+            "To revert the rescue: {} -revert {ids}",
             self.cluster.settings.bare_command
         ));
         let mut details = Vec::new();
