@@ -82,8 +82,13 @@ impl Node {
 
     /// Starts the node with its existing data. If it runs, it is killed first.
     pub(crate) fn restart(&mut self) -> anyhow::Result<()> {
+        self.restart_from(&program(self.name).with_file_name(""))
+    }
+
+    /// Like [`Node::restart`], with the programs in `dir`.
+    pub(crate) fn restart_from(&mut self, dir: &Path) -> anyhow::Result<()> {
         self.process.kill9();
-        self.process = launch(&program(self.name), &self.flags, self.port)?;
+        self.process = launch(&dir.join(self.name), &self.flags, self.port)?;
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! Upgrades a cluster with TLS from an earlier release, in the order of the manual, while the shop
-//! writes. Its ledger judges the source, and the source judges all copies.
+//! writes. For the last release, it then follows the manual's downgrade. The shop's ledger verifies
+//! the upstream, and all copies must equal the upstream.
 
 use std::path::PathBuf;
 
@@ -21,19 +22,25 @@ pub(crate) struct Release {
     /// `./dev` reads it from the test's name, and builds it into `$BINLOG_RELEASES/COMMIT`.
     pub(crate) commit: &'static str,
     has_rescue: bool,
+    /// The manual describes a downgrade to it.
+    allows_downgrade: bool,
 }
 
-/// 0.2.0 and 0.3.0.
-pub(crate) const RELEASES: [Release; 2] = [
-    Release { commit: "2bec81ae", has_rescue: false },
-    Release { commit: "f47048d6", has_rescue: true },
+/// 0.2.0, 0.3.0 and 0.4.0.
+pub(crate) const RELEASES: [Release; 3] = [
+    Release { commit: "2bec81ae", has_rescue: false, allows_downgrade: false },
+    Release { commit: "f47048d6", has_rescue: true, allows_downgrade: false },
+    Release { commit: "724ba4c0", has_rescue: true, allows_downgrade: true },
 ];
 
 pub(crate) fn under_writes(programs: &TidbPrograms, mode: Mode, from: Release) -> Result<()> {
     let mut site = Site::start(programs, mode, from)?;
     let client = site.source.client();
     let mut shop = Application::install(&client, 1)?;
-    let result = shop.beside(client, || site.upgrade(from));
+    let result = shop.beside(client, || {
+        site.upgrade(from)?;
+        if from.allows_downgrade { site.downgrade(mode) } else { Ok(()) }
+    });
     result.with_context(|| ends_of_logs(&site.pumps))?;
     check_rows(&client, &shop.ledger, "")?;
     site.expect_equal_copies()
@@ -161,6 +168,34 @@ impl Site {
         stop(&mut self.drainers[0])?.restart_with(&consistent)?;
         client.sql("ALTER TABLE shop.customers DROP COLUMN prefs")?;
         self.rescue_two_accidents(before_accidents)
+    }
+
+    /// The drainers go first, so that the earlier ones read from today's pumps.
+    fn downgrade(&mut self, mode: Mode) -> Result<()> {
+        for index in 0..self.drainers.len() {
+            stop(&mut self.drainers[index])?.restart_from(&self.earlier)?;
+            self.expect_replication(&format!("earlier_drainer{index}"))?;
+        }
+        for index in 0..self.pumps.len() {
+            match mode {
+                Mode::Capture => stop(&mut self.pumps[index])?.restart_from(&self.earlier)?,
+                Mode::Binlogs => self.replace_pump(index)?,
+            }
+            self.expect_replication(&format!("earlier_pump{index}"))?;
+        }
+        Ok(())
+    }
+
+    /// The earlier version rejects the store, so it needs a new data directory and node ID.
+    fn replace_pump(&mut self, index: usize) -> Result<()> {
+        let flags = self.cluster_flags();
+        let pump = &mut self.pumps[index];
+        self.shell.paste(&format!("binlogctl offline-pump {flags} -node-id={}", pump.id()))?;
+        ensure!(pump.process.wait(PATIENCE)?.success(), "{}", pump.process.output());
+        let refusal = pump.restart_from(&self.earlier).err().context("it has opened the store")?;
+        ensure!(format!("{refusal:#}").contains("format 4"), "{refusal:#}");
+        *pump = Node::start_from(&self.earlier, "pump", &self.source.pd_url(), &self.pump_config)?;
+        Ok(())
     }
 
     fn cluster_flags(&self) -> String {
