@@ -101,7 +101,7 @@ pub(super) fn copy(session: &mut Session) -> anyhow::Result<Report> {
     let baseline = begun.elapsed();
     ensure!(
         other.sql("SELECT COUNT(*) FROM sb.t")?.trim() == rows.to_string(),
-        "the load lacks rows"
+        "rows are missing after the load"
     );
     drop(other);
 

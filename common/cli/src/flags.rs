@@ -198,7 +198,7 @@ impl Group {
     /// Creates the group of flags that the Go version of TiDB Binlog has, and that have no effect
     /// here.
     pub const fn compatibility(flags: &'static [Flag]) -> Self {
-        let note = "These flags of TiDB Binlog's Go version have no effect:";
+        let note = "These flags of the Go implementation have no effect:";
         Group::new("Compatibility", flags).note(note).names_only()
     }
 

@@ -106,7 +106,7 @@ impl Reader {
             return included(directive)?.iter().try_for_each(|file| self.file(file, depth + 1));
         }
         if let Some(header) = line.strip_prefix('[') {
-            let (group, _) = header.split_once(']').ok_or("the group lacks its ]")?;
+            let (group, _) = header.split_once(']').ok_or("the group has no closing ]")?;
             *is_for_client = Some(GROUPS.contains(&group.trim().to_lowercase().as_str()));
             return Ok(());
         }

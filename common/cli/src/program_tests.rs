@@ -322,7 +322,7 @@ Store:
   In the file only: storage.sync-log, storage.rule.db-name, storage.to.*.Kind
 
 Compatibility:
-  These flags of TiDB Binlog's Go version have no effect:
+  These flags of the Go implementation have no effect:
     -log-rotate -enable-binlog-slice
 
 General:

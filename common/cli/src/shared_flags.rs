@@ -13,7 +13,7 @@ pub const HTTP_TOKEN_FILE: Flag = Flag::text(
 /// Also protects the HTTP endpoints inherited from the Go implementation.
 pub const HTTP_GUARD_ALL: Flag = Flag::switch(
     "http-guard-all",
-    "Also protect the endpoints that the binlogctl of TiDB Binlog's Go version uses. It can then \
+    "Also protect the endpoints that the binlogctl of the Go implementation uses. It can then \
      call them only from this machine.",
 );
 

@@ -45,7 +45,7 @@ pub(super) async fn run(
     if !problems.is_empty() {
         let problems = problems.join("; ");
         return Err(Failure::Permanent(format!(
-            "it has the new rows, but lacks a part: {problems}"
+            "it has the new rows, but is missing a key or a trigger: {problems}"
         )));
     }
     access.context.tables.with(name, |state| {

@@ -213,7 +213,7 @@ impl Recovery<'_> {
                     if self.keyless_tables.insert(table.clone()) {
                         tracing::warn!(
                             table,
-                            "the Go version wrote this relay log, and did not note which changes \
+                            "the Go implementation wrote this relay log, and did not note which changes \
                              it had applied: this keyless table may get rows twice"
                         );
                     }

@@ -37,7 +37,7 @@ binlog_cli::settings! {
             accept_store: Vec<String> = list("STORE,…"),
             /// How often to look for new pumps in the registry. Capped at 5.
             detect_interval: i64 = integer("SECONDS").default("5"),
-            /// Ask pumps of TiDB Binlog's Go version to compress what they send.
+            /// Ask pumps of the Go implementation to compress what they send.
             compressor: String = text("gzip"),
             /// The memory limit for in-flight binlogs, rows and statements.
             memory_budget: binlog_types::ByteSize = text("SIZE").default("64MiB"),

@@ -49,7 +49,7 @@ impl DirectoryContent {
         }
         if dir.join("value").is_dir() && dir.join("kv").is_dir() {
             return refuse(format!(
-                "{name} is the data directory of a pump of TiDB Binlog's Go version. Start this \
+                "{name} is the data directory of a pump of the Go implementation. Start this \
                  version's pump on it once, so that it takes over the binlogs"
             ));
         }
@@ -137,7 +137,7 @@ mod tests {
         assert!(
             content("old")
                 .unwrap_err()
-                .contains("data directory of a pump of TiDB Binlog's Go version")
+                .contains("data directory of a pump of the Go implementation")
         );
         assert!(content("missing").unwrap_err().contains("no such directory"));
         let parent = content("").unwrap_err();

@@ -118,7 +118,7 @@ binlog_cli::settings! {
             /// interval.
             gen_binlog_interval: i64 = integer("SECONDS").name("fake-binlog-interval").default("3"),
             /// If a drainer asks for purged binlogs: refuse it (error), or send only the binlogs
-            /// that are left (clamp), as TiDB Binlog's Go version does.
+            /// that are left (clamp), as the Go implementation does.
             purged_pull: PurgedPull = text("error|clamp").default("error"),
             /// How long offline-pump waits for drainers to read all binlogs, for example 30m. After
             /// that, the pump stops as paused and keeps its binlogs. 0: no limit.

@@ -20,9 +20,9 @@ const PAGES: [(&str, &str); 6] = [
     ("Now", "/now"),
     ("When", "/"),
     ("This row", "/row"),
-    ("Take it back", "/undo"),
+    ("Undo", "/undo"),
     ("Rescue", "/rescue"),
-    ("How far back", "/window"),
+    ("Recovery window", "/window"),
 ];
 
 /// What the handler of every page gets, as `State<Arc<Console>>`.

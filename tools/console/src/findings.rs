@@ -99,7 +99,7 @@ fn has_only_accidents(group: &UpdateGroup, activity: &Activity) -> bool {
 }
 
 /// Whether an accident or a new group in the same table has more than half as many rows as `peak`.
-/// Such a peak is the mistake itself, or the script that took it back.
+/// Such a peak is the mistake itself, or the script that undid it.
 fn is_explained(peak: &Peak<'_>, activity: &Activity) -> bool {
     let explains = |table: &str, rows: u64| table == peak.table && rows > peak.rows / 2;
     let is_group = new_groups(activity).any(|group| explains(&group.table, group.rows));
@@ -163,7 +163,8 @@ fn accident_finding(accident: &Accident, activity: &Activity, links: Html) -> Fi
     };
     let detail = match usual_rows {
         _ if !kind.can_be_undone() => {
-            "What it removed can come back from TiKV's old versions, or from a backup.".to_owned()
+            "The removed data can be recovered from TiKV's MVCC versions, or from a backup."
+                .to_owned()
         }
         0 => "One transaction did this. Those of this table are usually much smaller.".to_owned(),
         _ => format!("One transaction did this. Usual are up to {}.", text::number(*usual_rows)),
@@ -191,7 +192,7 @@ fn accident_links(
     }
     html! {
         @if !console.settings.window.range.source.is_files() {
-            a.button.main href=(Scope::at(commit_ts).href("/undo")) { "Bring it back" }
+            a.button.main href=(Scope::at(commit_ts).href("/undo")) { "Recover it" }
         } @else if let Some(command) = activity.command_for(accident) {
             details { summary { "How to restore" } (parts::command(command)) }
         }
@@ -278,6 +279,6 @@ pub(crate) fn transaction_links(transaction: &TransactionSummary, scope: &Scope)
     };
     html! {
         a.button href=(rows.href("/transaction")) { "Show the rows" }
-        a.button.main href=(undo.href("/undo")) { "Take it back" }
+        a.button.main href=(undo.href("/undo")) { "Undo" }
     }
 }

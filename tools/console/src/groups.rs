@@ -31,11 +31,11 @@ pub(crate) fn undo_link(group: &UpdateGroup, activity: &Activity, class: Option<
             let scope = Scope { table: tables.join(","), ..Scope::of_transactions(&records) };
             html! {
                 a class=[class] href=(scope.href("/undo")) {
-                    "Take their transactions back, with cascades"
+                    "Undo their transactions, with cascades"
                 }
             }
         }
-        _ => html! { a class=[class] href=(scope_of(group).href("/undo")) { "Take them back" } },
+        _ => html! { a class=[class] href=(scope_of(group).href("/undo")) { "Undo them" } },
     }
 }
 

@@ -71,10 +71,10 @@ pub(crate) fn links(console: &Console, incident: &Incident, scope: &Scope, range
             a.button href=(period.href("/transactions")) { "Show the transactions" }
         }
         @if (1..=MAX_LINKED_TRANSACTIONS).contains(&records.len()) {
-            a.button.main[!has_plan] href=(undo.href("/undo")) { "Take it back" }
+            a.button.main[!has_plan] href=(undo.href("/undo")) { "Undo" }
         } @else if matches!(&incident.ddls[..], [only] if deletes_data(&only.ddl.query)) {
             @let ddl = Scope::at(incident.first());
-            a.button.main[!has_plan] href=(ddl.href("/undo")) { "Bring it back" }
+            a.button.main[!has_plan] href=(ddl.href("/undo")) { "Recover it" }
         }
         @if has_plan {
             a.button.main href=(plan.href("/rescue")) { "Show the plan" }

@@ -70,7 +70,7 @@ async fn page(
             (content)
             p.dim {
                 "A restore also needs a full backup: "
-                a href="/window" { "How far back" }
+                a href="/window" { "Recovery window" }
                 " shows backups and binlogs together."
                 @if settings.cluster.has_registry() {
                     " " code { "binlogctl doctor" } " makes the same checks in a terminal."

@@ -96,7 +96,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Html> {
                 code { (ddl.query.chars().take(160).collect::<String>()) } " at "
                 (text::time(ddl.commit_ts.ts()))
                 " may have deleted this row. "
-                a href=(Scope::at(ddl.commit_ts).href("/undo")) { "Bring it back" }
+                a href=(Scope::at(ddl.commit_ts).href("/undo")) { "Recover it" }
             }))
         }
         @if let Some(newest) = shown.first() {
@@ -155,10 +155,10 @@ fn undo_links(change: &Change) -> Html {
             @if let Some(key) = &change.key {
                 @let Scope { table, condition, .. } = key.condition.clone();
                 a.button href=(Scope { table, condition, ..transaction.clone() }.href("/undo")) {
-                    "Take back only this row"
+                    "Undo only this row"
                 }
             }
-            a.button.main href=(transaction.href("/undo")) { "Take back its transaction" }
+            a.button.main href=(transaction.href("/undo")) { "Undo its transaction" }
         }
     }
 }

@@ -46,7 +46,7 @@ pub(crate) async fn download(
     Query(scope): Query<Scope>,
 ) -> Response {
     let refuse = |status: StatusCode, error| {
-        (status, console.page("Take it back").respond(&failure(&error))).into_response()
+        (status, console.page("Undo").respond(&failure(&error))).into_response()
     };
     if console.has_masks() {
         return refuse(

@@ -73,11 +73,11 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Html> {
                     span.dim { " · commit_ts " (first.commit_ts) " · start_ts " (first.start_ts) }
                 }
                 a.button.main[!has_undo] href=(scope.with_tables(tables.keys()).href("/undo")) {
-                    @if has_undo { "Take this undo back" } @else { "Take it back" }
+                    @if has_undo { "Revert this undo" } @else { "Undo" }
                 }
             }
             @if has_undo {
-                (notice(Tone::Plain, "This is an undo by reparo. If you take it back, the rows \
+                (notice(Tone::Plain, "This is an undo by reparo. If you revert it, the rows \
                                       are as they were after the mistake."))
             }
             (author)

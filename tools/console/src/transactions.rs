@@ -96,8 +96,8 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Html> {
                 // Nobody wants to undo the whole history.
                 @if range.after > extent.range.after {
                     a.button href=(scope.within(range).href("/undo")) {
-                        @if scope.filters_rows() { "Take back these changes" }
-                        @else { "Take back all changes of this range" }
+                        @if scope.filters_rows() { "Undo these changes" }
+                        @else { "Undo all changes in this range" }
                     }
                 }
             }
@@ -169,7 +169,7 @@ fn list(entries: &BTreeMap<RecordId, Entry>) -> Html {
                             td { code { (query) } }
                             td.actions {
                                 @if *is_accident {
-                                    a href=(Scope::at(*commit_ts).href("/undo")) { "Bring it back" }
+                                    a href=(Scope::at(*commit_ts).href("/undo")) { "Recover it" }
                                 }
                             }
                         },
@@ -186,14 +186,14 @@ fn list(entries: &BTreeMap<RecordId, Entry>) -> Html {
                             td.actions {
                                 a href=(transaction.href("/transaction")) { "Show the rows" }
                                 @if !is_undo {
-                                    a href=(transaction.href("/undo")) { "Take it back" }
+                                    a href=(transaction.href("/undo")) { "Undo" }
                                 }
                             }
                         },
                     }
                 }
             }
-            p.chosen { button.button.main { "Take back the chosen transactions" } }
+            p.chosen { button.button.main { "Undo the selected transactions" } }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The undo page ("Take it back"): what an undo does, what it cannot do, and how to run it (`reparo
+//! The undo page: what an undo does, what it cannot do, and how to run it (`reparo
 //! undo`).
 //!
 //! `cascades` and `ddl` show the parts of an accident that need another undo.
@@ -25,7 +25,7 @@ use crate::parts::{self, failure, field, notice, range_fields};
 use crate::scope::Scope;
 use crate::{query, script, text};
 
-const TITLE: &str = "Take it back";
+const TITLE: &str = "Undo";
 /// How much of the script the page shows.
 const PREVIEW_BYTES: usize = 16 << 10;
 
@@ -77,7 +77,7 @@ pub(crate) async fn page(
             p.dim {
                 "Choose a transaction, or a table and a range here, or "
                 a href="/" { "find the mistake first" }
-                ". You get the SQL that takes it back and keeps everything else. This page changes \
+                ". You get the SQL that undoes it and keeps everything else. This page changes \
                  no database."
             }
         });
@@ -158,15 +158,15 @@ fn verdict(report: &UndoReport, scope: &Scope) -> Html {
         html! {
             strong.verdict {
                 @match (report.is_complete(), rows) {
-                    (true, 0) => { "There is nothing to take back." }
-                    (true, _) => { "You can take all of it back: " (text::count(rows, "row")) "." }
+                    (true, 0) => { "There is nothing to undo." }
+                    (true, _) => { "You can undo all of it: " (text::count(rows, "row")) "." }
                     (false, 0) if report.conflict_count > 0 => {
                         "These rows have changed again since."
                     }
                     (false, 0) if has_ddl_undo => { "This needs the undo of a DDL." }
-                    (false, 0) => { "An undo cannot take this back." }
+                    (false, 0) => { "This cannot be undone." }
                     (false, _) => {
-                        "You can take back only a part: " (text::count(rows, "row")) "."
+                        "You can undo only a part: " (text::count(rows, "row")) "."
                     }
                 }
             }
@@ -183,7 +183,7 @@ fn verdict(report: &UndoReport, scope: &Scope) -> Html {
                 ". "
             }
             @if !report.losses.is_empty() {
-                "No binlog has what a DDL removes, so no script can bring that back. "
+                "Binlogs do not contain the data that a DDL removes, so no script can restore it. "
             }
             @if scope.is_whole_history() { "Without a start, these rows go back to the beginning \
                 of the binlogs. " }
@@ -241,7 +241,7 @@ fn effect(report: &UndoReport) -> Html {
         table {
             tr {
                 th { "Table" }
-                th.number { "Rows that come back" }
+                th.number { "Rows to restore" }
                 th.number { "Rows that get their old values" }
                 th.number { "Rows that are deleted" }
             }
@@ -264,13 +264,13 @@ fn by_column_switch(report: &UndoReport, scope: &Scope) -> Html {
     html! {
         @if !by_column {
             p.dim {
-                "The undo takes back whole rows. "
-                a href=(other) { "Take back only the changed columns." }
+                "The undo restores whole rows. "
+                a href=(other) { "Restore only the changed columns." }
             }
         } @else if report.tables.values().any(|rows| rows.updated > 0) {
             p.dim {
                 "Only the changed columns get their old values. Later changes of the others stay. "
-                a href=(other) { "Take back whole rows." }
+                a href=(other) { "Restore whole rows." }
             }
         }
     }
@@ -299,7 +299,7 @@ fn dependents(report: &UndoReport, scope: &Scope) -> Html {
             div.bar {
                 span {
                     "They changed the same values later."
-                    @if scope.with_dependents { " The undo takes them back as a whole." }
+                    @if scope.with_dependents { " The undo reverts them completely." }
                 }
                 a.button href=(other) {
                     @if scope.with_dependents {

@@ -1,4 +1,4 @@
-//! The "How far back" page: binlogs, gaps and backups on one timeline (`reparo window`).
+//! The "Recovery window" page: binlogs, gaps and backups on one timeline (`reparo window`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::scope::Scope;
 use crate::{query, text};
 
 pub(crate) async fn page(State(console): State<Arc<Console>>) -> Response {
-    query::respond(console, "How far back", &html! { h1 { "How far back can I go?" } }, answer)
+    query::respond(console, "Recovery window", &html! { h1 { "Recovery window" } }, answer)
 }
 
 async fn answer(console: &Console) -> anyhow::Result<Html> {

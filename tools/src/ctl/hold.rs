@@ -136,7 +136,7 @@ pub(super) async fn hold(
                 .filter(|pump| pump.state != NodeState::Offline && pump.owner().is_none());
             report.failures.extend(original_pumps.map(|pump| {
                 format!(
-                    "pump {} at {} belongs to TiDB Binlog's Go version, which knows no hold; \
+                    "pump {} at {} belongs to the Go implementation, which does not support holds; \
                      restart it with a longer -gc",
                     pump.node_id, pump.host
                 )

@@ -136,7 +136,7 @@ pub(super) fn apply(
     }
     if created && changes.is_empty() {
         return Err(format!(
-            "the schema history lacks what DDL job {} created ({}), so its rows cannot be applied",
+            "the schema history is missing the object that DDL job {} created ({}), so its rows cannot be applied",
             job.id, job.query
         ));
     }

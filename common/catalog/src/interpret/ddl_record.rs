@@ -189,7 +189,7 @@ impl Interpreter {
     ) -> Result<Interpreted, Error> {
         if self.unknown_ddl == UnknownDdlPolicy::Skip {
             tracing::warn!(%commit_ts, %job, query, reason, "skipped a DDL whose job cannot be \
-                read; the destination lacks its change");
+                read; the downstream is missing its change");
             self.add_doubt(Doubt::about_all(
                 commit_ts,
                 DoubtCause::Skip,

@@ -154,7 +154,7 @@ fn key_difference(source: &Table, found: &Table) -> Option<String> {
     let is_same_key = |index: &Index| {
         index.columns.len() == key.len() && key.iter().all(|part| has_part(index, part))
     };
-    (!unique_indexes(found).any(is_same_key)).then(|| "lacks the source's key".to_owned())
+    (!unique_indexes(found).any(is_same_key)).then(|| "does not have the upstream's key".to_owned())
 }
 
 /// A member of an ENUM or a SET as MySQL and MariaDB list it. Their `information_schema` has utf8mb3.

@@ -107,7 +107,7 @@ impl Doubts {
             self.add_at(
                 location,
                 DoubtCause::MissingRows,
-                format!("the destination lacks a row to {action}"),
+                format!("the downstream is missing a row to {action}"),
             );
             return Ok(());
         }
@@ -136,8 +136,8 @@ impl Doubts {
     pub(crate) fn add_displaced_row(&self, location: &ErrorLocation, index: &str, values: &str) {
         tracing::warn!(%location, index, values, "a change displaces a row through your index");
         let reason = format!(
-            "a change has displaced a row through the unique index `{index}`, which the source \
-             lacks (the log has the row)"
+            "a change has displaced a row through the unique index `{index}`, which the upstream \
+             does not have (the log has the row)"
         );
         self.add_at(location, DoubtCause::Differs, reason);
     }

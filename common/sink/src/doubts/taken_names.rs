@@ -14,7 +14,7 @@ use super::{Doubts, lock, names};
 use crate::ddl::doubts::{is_rename, is_renamed_away};
 
 const SKIPPED: &str = "a DDL was skipped, because the destination already has its new column, \
-                       index or table, or lacks a part that it drops (see the log)";
+                       index or table, or is missing an object that it drops (see the log)";
 
 impl Doubts {
     /// Records the DDL jobs whose effects may already be in the backup, copy or restore that this

@@ -235,7 +235,7 @@ impl TableMapper {
                 StatementOutcome::Done => {}
                 StatementOutcome::NoPartition(_) => {
                     let Subject::Tables(tables) = &statement.subject else { continue };
-                    let reason = "the destination lacks a partition that the source has emptied, \
+                    let reason = "the downstream is missing a partition that the upstream has emptied, \
                                   so it may still have those rows";
                     for (database, table) in tables {
                         let name = (database.as_deref().unwrap_or_default(), table.as_str());

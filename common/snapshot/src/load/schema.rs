@@ -68,8 +68,8 @@ impl<'a> SchemaWriter<'a> {
             }
             for sequence in missing {
                 self.omit(format!(
-                    "{name} has no default from the sequence {sequence}, which the backup or the \
-                     destination lacks"
+                    "{name} has no default from the sequence {sequence}, which is missing from the \
+                     backup or the downstream"
                 ));
             }
             let statement = format!("use {}; {statement}", backtick(&table.database));

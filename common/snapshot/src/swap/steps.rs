@@ -124,7 +124,7 @@ impl Swap {
                 tracing::error!(
                     %error,
                     statements = statements.join("; "),
-                    "a copy lacks a key or a trigger of its table"
+                    "a copy is missing a key or a trigger of its table"
                 );
                 problems.push(error.to_string());
             }

@@ -85,7 +85,8 @@ async fn publish(context: &Context, copy: &TableCopy, report: &SwapReport) -> Re
     if !report.problems.is_empty() {
         let doubts = context.replication.doubts();
         let QualifiedName { database, table } = &copy.target;
-        let reason = format!("its copy lacks a key or a trigger: {}", report.problems.join("; "));
+        let reason =
+            format!("its copy is missing a key or a trigger: {}", report.problems.join("; "));
         let since = context.replication.applied_through();
         doubts.add(Doubt::new((database, table), since, DoubtCause::Other, reason));
         doubts.save().await?;

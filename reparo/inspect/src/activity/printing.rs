@@ -165,7 +165,7 @@ impl Activity {
         let command = self.common_flags.selective_rescue_command(start);
         let extent =
             if self.common_flags.has_selection() { "in these tables" } else { "as a whole" };
-        writeln!(f, "`{command}` takes each of them back {extent}.")
+        writeln!(f, "`{command}` undoes each of them {extent}.")
     }
 
     fn write_authors(&self, f: &mut fmt::Formatter<'_>, remedies: &[Remedy]) -> fmt::Result {
@@ -193,9 +193,9 @@ impl Activity {
         if self.guessed_delete().is_some() {
             write!(f, "No open accident was found. If the largest DELETE was a mistake, run:")?;
         } else if shown.len() == 1 {
-            write!(f, "If this was a mistake, bring the data back:")?;
+            write!(f, "If this was a mistake, recover the data:")?;
         } else {
-            write!(f, "If these were mistakes, bring the data back, in this order:")?;
+            write!(f, "If these were mistakes, recover the data, in this order:")?;
         }
         for Remedy { title, command, .. } in shown.iter().rev() {
             write!(f, "\n  {title}:\n    {command}")?;

@@ -304,7 +304,7 @@ async fn of_ddl(
 ) -> Vec<String> {
     let loads = harmful.load.rows.iter().map(|(effect, rows)| {
         format!(
-            "{}: would take the {rows} loaded rows back, but not their later changes",
+            "{}: would revert the {rows} loaded rows, but not their later changes",
             effect.table
         )
     });
@@ -312,9 +312,8 @@ async fn of_ddl(
     if harmful.sets_ttl {
         let table = QualifiedName::of(&harmful.tables[0]);
         old_rows.push(OldRowCount { table, rows: None, are_columns: false });
-        lines.push(
-            "would stop the TTL, and bring back the rows that its jobs have deleted".to_owned(),
-        );
+        lines
+            .push("would stop the TTL, and restore the rows that its jobs have deleted".to_owned());
     }
     if harmful.loses_data {
         match dry_run(cluster, &mistake_of(harmful), context).await {

@@ -117,7 +117,7 @@ impl DdlUndos {
         for at in 0..self.all.len() {
             let DdlUndo { mistake, title, .. } = &self.all[at];
             let table = mistake.tables.first().cloned().unwrap_or_default();
-            announce(&format!("Taking back, for {table}: {title}"));
+            announce(&format!("Reverting, for {table}: {title}"));
             self.call(at, Goal::Definitions, cluster, context).await?;
         }
         if self.all.iter().any(|undo| undo.other_plan.is_some()) {

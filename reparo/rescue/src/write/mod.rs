@@ -131,11 +131,7 @@ impl Writer<'_> {
         }
         self.verdict.returned_rows = self.plans.rows_of_stopped_runs(&self.own);
         let ddls = self.bring_definitions_back(announce).await?;
-        announce(if request.is_revert() {
-            "Taking the rows back"
-        } else {
-            "Bringing the rows back"
-        });
+        announce(if request.is_revert() { "Reverting the rows" } else { "Restoring the rows" });
         self.bring_rows_back(ddls).await?;
         for incident in request.incidents.iter().filter(|incident| !incident.ddls.is_empty()) {
             announce("Checking indexes, constraints and columns");

@@ -209,7 +209,7 @@ impl Recorder {
             // Equal timestamps mark an imported row; see `matching`.
             Some((key_id, _)) if id.start_ts.raw() == id.commit_ts.raw() => {
                 tracing::warn!(table_id = key_id, commit_ts = %id.commit_ts, "rows were imported \
-                    as files, which the capture lacks: readers have the table in doubt");
+                    as files, which are not captured: consumers flag the table");
                 open.notice.imported_tables.extend(self.schema.table_with(key_id));
                 Ok(())
             }

@@ -156,8 +156,8 @@ impl User {
         browser.sees("cluster_statements_summary_history");
         browser.follow("//tr[.//span[.='new']]//a");
         assert_eq!(self.paste("reparo look").matches("UPDATE").count(), 12);
-        browser.choose("Take back these changes");
-        browser.sees("You can take all of it back: 12 rows.");
+        browser.choose("Undo these changes");
+        browser.sees("You can undo all of it: 12 rows.");
         self.paste("> undo-");
         self.paste("mysql --protocol");
         let sums = format!("SELECT SUM(`{PRICE}`), SUM(9 - stock) FROM shop.products");
@@ -167,14 +167,14 @@ impl User {
     fn includes_the_cascade(&self) {
         let browser = &self.browser;
         self.open("/?table=shop.customers");
-        browser.choose("Take it back");
-        browser.sees("You can take all of it back: 60 rows.");
+        browser.choose("Undo");
+        browser.sees("You can undo all of it: 60 rows.");
         let query = browser.script("return location.search");
         let whole = format!("/undo{}", query.as_str().unwrap());
         self.open(&format!("{whole}&overwrite=true&with-dependents=true"));
         browser.sees("give one of them");
         self.open("/undo?table=shop.customers&where=old.age+%3D+7");
-        browser.sees("You can take back only a part: 30 rows.");
+        browser.sees("You can undo only a part: 30 rows.");
         browser.sees("30 rows of shop.addresses");
         browser.choose("Include these rows");
         assert!(self.paste("-into").contains("60 rows came back, 0 are left"));
@@ -188,16 +188,16 @@ impl User {
         browser.sees("6 transactions on 2 tables.");
         assert!(browser.text(".detail").contains("'77'"), "{}", browser.text("main"));
         assert_eq!(browser.script("return document.images.length"), 0);
-        browser.choose("Take it back");
+        browser.choose("Undo");
         self.paste("-into");
         assert_eq!(self.server.sql("SELECT COUNT(*) FROM shop.visits").unwrap(), "694\n");
     }
 
     fn brings_the_column_back(&self) {
         self.open("/transactions?table=shop.staff");
-        self.browser.sees("Bring it back");
+        self.browser.sees("Recover it");
         self.open("/");
-        self.browser.choose("Bring it back");
+        self.browser.choose("Recover it");
         self.browser.sees("shop.staff lost columns.");
         let salaries = || self.server.sql("SELECT SUM(salary) FROM shop.staff");
         self.paste("-dry-run");
@@ -287,6 +287,6 @@ fn an_undo_without_tables_selects_those_that_the_pump_captures() {
     let console = Console::start(&program("tools"), &["-from", &from]);
     let path = format!("/undo?start={start}&stop={stop}&seen-tso={stop}");
     let page = console.get(&path, &["Host: localhost", &console.enter()]).body;
-    assert!(page.contains("You can take all of it back"), "{page}");
+    assert!(page.contains("You can undo all of it"), "{page}");
     assert!(page.contains(&format!("The pumps capture only <code>{FIRST}.*")), "{page}");
 }

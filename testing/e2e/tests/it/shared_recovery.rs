@@ -194,7 +194,7 @@ fn the_console_offers_no_undo_of_half_a_cluster_in_silence() {
     let running = pumps(&system);
     let undo_page = format!("/undo?start={start}&stop={stop}&seen-tso={stop}");
     let whole = page(&running, &undo_page);
-    assert!(whole.contains("take all of it back") && !whole.contains("capture only"), "{whole}");
+    assert!(whole.contains("undo all of it") && !whole.contains("capture only"), "{whole}");
 
     system.kill_pump(0);
     let refused = page(&running, &undo_page);

@@ -106,8 +106,8 @@ impl User<'_> {
         browser.sees("ran DELETE FROM shop.customers WHERE name <> ******");
 
         self.finds(&masked, "150 deletes in shop.customers");
-        browser.choose("Take it back");
-        browser.sees("You can take all of it back: 300 rows.");
+        browser.choose("Undo");
+        browser.sees("You can undo all of it: 300 rows.");
         self.shell.run(&browser.command("-into"), 0)?;
         self.finds(&console, "This was undone.");
         ensure!(browser.text(".button.main").is_empty(), "{}", browser.text("main"));
@@ -126,8 +126,8 @@ impl User<'_> {
         let console = self.start_console(&[]);
         let url = console.url(&format!("/?table=shop.codes&start={}", self.start));
         browser.reload_until(&url, "2 transactions");
-        browser.choose("Take their transactions back, with cascades");
-        browser.sees("You can take all of it back: 4 rows.");
+        browser.choose("Undo their transactions, with cascades");
+        browser.sees("You can undo all of it: 4 rows.");
         browser.choose("The zone of the server");
         browser.sees("is written in the server's zone");
         let command = browser.command("-into");
@@ -168,11 +168,11 @@ impl User<'_> {
         self.cluster.client().sql("ALTER TABLE shop.customers DROP COLUMN name")?;
         let console = self.start_console(&["-mask=shop.customers.credit"]);
         self.finds(&console, "DROP COLUMN");
-        browser.choose("Bring it back");
+        browser.choose("Recover it");
         self.shell.run(&browser.command("-dry-run"), 0)?;
         self.shell.run(&browser.command("-with-ddl"), 0)?;
         let url = console.url(&format!("/?start={}", self.start));
-        browser.reload_while(&url, |page| page.contains("Bring it back"));
+        browser.reload_while(&url, |page| page.contains("Recover it"));
         browser.sees("DROP COLUMN");
         ensure!(browser.text(".button.main").is_empty(), "{}", browser.text("main"));
         Ok(())

@@ -83,7 +83,8 @@ fn node_card<T>(
     } else {
         node.entry.state.as_str()
     };
-    let version = if node.is_original() { Some("Go version") } else { version.map(String::as_str) };
+    let version =
+        if node.is_original() { Some("Go implementation") } else { version.map(String::as_str) };
     let host = version
         .map_or(node.entry.host.clone(), |version| format!("{} · {version}", node.entry.host));
     card(report, &format!("{kind} {}", node.entry.node_id), status, &host, lines)

@@ -23,7 +23,7 @@ pub(super) fn describe(feed: &Result<RangeFeed, Error>, sample: &Sample) -> Html
         @if state.registry_failure.is_some() {
             (summary::findings(&report.findings))
         } @else if state.pumps.is_empty() {
-            p.dim { "No pump records this cluster, so nothing older can come back." }
+            p.dim { "No pump records this cluster, so nothing older can be recovered." }
         } @else {
             p.dim { "The other pages read only TiKV, not these pumps. " (report.summary()) }
             (summary::findings(&report.findings))

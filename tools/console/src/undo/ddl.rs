@@ -55,7 +55,7 @@ pub(super) async fn offers(
                 (offer.what_is_lost())
                 @if report.can_undo_ddl(&losses[0]) {
                     @if report.first_selected.is_some_and(|first| first < commit_ts) {
-                        p { "Its undo does not take back the changes that came before it." }
+                        p { "Undoing it does not revert the changes that came before it." }
                     }
                     (offer.commands(newest_backup(&backups, commit_ts))?)
                 } @else {
@@ -109,7 +109,7 @@ impl Offer<'_> {
         Ok(html! {
             p { "Check that the data is still there, and see the plan:" }
             (parts::command(format!("{command} -dry-run")))
-            p { "Bring it back, and keep what was written since:" }
+            p { "Recover it, and keep what was written since:" }
             (parts::command(command))
             p.dim {
                 "Reparo reads TiKV's old versions, or a pump's saved copy. Without these, it "

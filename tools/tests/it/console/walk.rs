@@ -119,8 +119,8 @@ fn take_the_accident_back(playground: &Playground, browser: &Browser, downloads:
         "the oldest version opened the account"
     );
     playground.save_picture(browser, "row", "dark");
-    browser.choose("Take back its transaction");
-    browser.sees("You can take all of it back: 2 000 rows.");
+    browser.choose("Undo its transaction");
+    browser.sees("You can undo all of it: 2 000 rows.");
     let file = browser.text("#download").replace("Download ", "");
     let [write, apply] = ["first", "last"]
         .map(|place| browser.text(&format!("#commands .command:{place}-of-type code")));
@@ -176,7 +176,7 @@ fn explore(playground: &Playground, browser: &Browser) {
     browser.sees("2 000");
 
     browser.open(&playground.url);
-    browser.choose("Bring it back");
+    browser.choose("Recover it");
     browser.sees("This needs the undo of a DDL.");
     browser.sees("-full-backup DIR from before the DDL.");
     let restored = paste(&browser.command("reparo restore"), &playground.dir);
@@ -186,7 +186,7 @@ fn explore(playground: &Playground, browser: &Browser) {
     browser.open(&format!("{}/undo?table=branch.accounts", playground.url));
     browser.sees("Say from when.");
     assert_eq!(browser.script("return document.querySelector('#download')"), json!(null));
-    browser.follow("//nav/a[.='How far back']");
+    browser.follow("//nav/a[.='Recovery window']");
     browser.sees("A restore up to the present is possible.");
 }
 
@@ -199,7 +199,7 @@ fn choose_transactions_with_conflicts(playground: &Playground, browser: &Browser
     for box_number in [1, 3] {
         browser.click(&format!("(//input[@type='checkbox'])[{box_number}]"));
     }
-    browser.choose("Take back the chosen transactions");
+    browser.choose("Undo the selected transactions");
     browser.sees("Selected: 200 changes");
     browser.sees("Already as before: 200 rows.");
 
@@ -207,7 +207,7 @@ fn choose_transactions_with_conflicts(playground: &Playground, browser: &Browser
         "{}/transactions?table=branch.accounts&where=old.balance+>+new.balance",
         playground.url
     ));
-    browser.choose("Take it back");
+    browser.choose("Undo");
     browser.sees("The undo leaves rows as they are if they changed again later.");
     browser.sees("deleted by other transactions since");
     browser.choose("Undo them, too, and lose the later changes");
@@ -258,12 +258,12 @@ fn hostile_names_are_text(playground: &Playground, browser: &Browser) {
     };
     check();
     browser.follow("//a[contains(@class, 'cell') and starts-with(@title, '<img')]");
-    for label in ["Show the rows", "History", "Take back only this row"] {
+    for label in ["Show the rows", "History", "Undo only this row"] {
         check();
         browser.choose(label);
     }
     check();
-    browser.sees("You can take all of it back: 1 row.");
+    browser.sees("You can undo all of it: 1 row.");
 }
 
 fn a_dead_pump_is_a_gap(playground: &Playground, browser: &Browser) {

@@ -67,7 +67,7 @@ impl Destination<'_> {
         }
         for column in columns.iter().filter(|column| column.is_visible()) {
             let Some(found) = found.get(&column.name.folded()) else {
-                return Ok(Some(format!("lacks the column `{}`", column.name)));
+                return Ok(Some(format!("is missing the column `{}`", column.name)));
             };
             if let Some(part) = differing_property(found, &self.table.table, column) {
                 return Ok(Some(format!("has another {part} for the column `{}`", column.name)));
@@ -116,7 +116,7 @@ impl Destination<'_> {
         Ok(indexes
             .iter()
             .find(is_missing)
-            .map(|index| format!("lacks the unique index `{}`", index.name)))
+            .map(|index| format!("is missing the unique index `{}`", index.name)))
     }
 
     async fn partition_difference(
@@ -136,7 +136,7 @@ impl Destination<'_> {
         for partition in partitions {
             let name = &partition.name;
             let Some(PartitionInfo { values, expression, .. }) = found.get(&name.folded()) else {
-                return Ok(Some(format!("lacks the partition `{name}`")));
+                return Ok(Some(format!("is missing the partition `{name}`")));
             };
             let has_expression = !partition.expression.is_empty();
             if comparable_tokens(values) != comparable_tokens(&partition.values)

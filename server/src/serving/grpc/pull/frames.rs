@@ -128,7 +128,7 @@ impl MessageEncoder {
         if fragment.sequence == 0 && !fragment.fake && commit_ts == self.last_commit_ts {
             tracing::warn!(
                 %commit_ts, %start_ts,
-                "a drainer of TiDB Binlog's Go version will skip this transaction, because another \
+                "a drainer of the Go implementation will skip this transaction, because another \
                  one has the same commit_ts; upgrade the drainer"
             );
         }
@@ -247,7 +247,7 @@ fn encode_envelope(first_fragment: &Fragment, body_len: u64) -> Result<Envelope,
 fn encode_prefix(compressed: bool, length: u64) -> Result<[u8; PREFIX_BYTES], Status> {
     let length = u32::try_from(length).map_err(|_| {
         Status::resource_exhausted(format!(
-            "the next transaction has {length} bytes, but a drainer of TiDB Binlog's Go version \
+            "the next transaction has {length} bytes, but a drainer of the Go implementation \
              can receive at most 4 GiB at once; upgrade the drainer, which then has no such limit"
         ))
     })?;

@@ -210,7 +210,7 @@ pub(super) fn kill_after_a_reversal(site: &mut Site) -> Result<()> {
     let stop = site.source.now()?;
     let activity = format!("reparo activity -from pd://{pd} -start {start} -stop {stop}");
     case.run(&activity, 0, "(partly undone)")?;
-    case.run(&format!("{activity} -db shop"), 0, " -db shop` takes each of them back")?;
+    case.run(&format!("{activity} -db shop"), 0, " -db shop` undoes each of them")?;
 
     case.kill_at_a_change(&format!("{command} -batch 2 -rate 1"), sums)?;
     case.expect(sums, "500 600 4")?;

@@ -48,7 +48,7 @@ pub(super) fn check(state: &State, findings: &mut Findings<'_>) {
                 "tables-stopped",
                 format!("No working pump captures {tables}."),
                 format!(
-                    "Bring back pump {} before its -capture-gc-ttl ends. Until then, readers of \
+                    "Restart pump {} before its -capture-gc-ttl ends. Until then, readers of \
                      these tables wait.",
                     pumps.join(" or ")
                 ),
@@ -90,7 +90,7 @@ fn check_ttls(state: &State, findings: &mut Findings<'_>) {
         tables.iter().map(|(database, table)| format!("{database}.{table}")).collect();
     let text =
         format!("Binlogs do not include the rows that a TTL deletes in {}.", first_few(&names));
-    let advice = "Replicas and restores keep these rows, and no undo brings them back. Start the \
+    let advice = "Replicas and restores keep these rows, and no undo restores them. Start the \
                   pumps with -capture to record the deletes.";
     findings.add(Warning, "tables-ttl", text, advice);
 }

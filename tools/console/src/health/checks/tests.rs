@@ -374,7 +374,7 @@ fn a_pump_that_is_down_is_a_problem_unless_others_have_all_its_tables() {
     let text =
         expect(&state, Verdict::Partly, &[(Problem, "tables-stopped"), down, down, one_pump]);
     assert!(text.contains("No working pump captures 1 table: shop.big."), "{text}");
-    assert!(text.contains("Bring back pump p0 or p1"), "{text}");
+    assert!(text.contains("Restart pump p0 or p1"), "{text}");
 }
 
 #[test]
@@ -384,7 +384,7 @@ fn the_tables_of_a_closing_pump_need_another_one() {
     state.pumps[0].entry.state = NodeState::Closing;
     let text = expect(&state, Verdict::Yes, &[(Problem, "tables-stopped"), (Note, "closing")]);
     assert!(text.contains("takes over 1 table: shop.big."), "{text}");
-    assert!(!text.contains("Bring back"), "{text}");
+    assert!(!text.contains("Restart pump"), "{text}");
 }
 
 #[test]
