@@ -3,6 +3,7 @@
 //!
 //! This crate is internal: its items may change in any release.
 
+mod connection;
 pub mod guarded_reads;
 mod manual;
 mod programs;
@@ -14,6 +15,7 @@ mod source;
 pub mod sql_oracle;
 mod system;
 
+pub use connection::{Connection, connect};
 pub use manual::{Example, Manual, compare_output, installed_programs};
 pub use programs::program;
 pub use pull::pull_all;

@@ -17,7 +17,8 @@ pub struct SqlClient {
 }
 
 impl SqlClient {
-    pub(crate) fn new(port: u16) -> Self {
+    /// A client of the server on this local port.
+    pub fn new(port: u16) -> Self {
         SqlClient { port, snapshot: None }
     }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use binlog_e2e::connect;
 use binlog_testkit::{SqlClient, TidbPart, wait_until};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -13,7 +14,6 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
 use crate::replicate::restore;
-use crate::sessions::connect;
 use crate::site::{PATIENCE, Site, Target};
 
 const ACCOUNTS: u32 = 100;

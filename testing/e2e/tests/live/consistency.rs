@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_e2e::checkpoint;
+use binlog_e2e::{checkpoint, connect};
 use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{FarServer, Mariadb, SqlClient, wait_until};
 use binlog_types::Ts;
@@ -16,7 +16,6 @@ use tokio::runtime::Runtime;
 
 use crate::bank::Bank;
 use crate::node::Node;
-use crate::sessions::connect;
 use crate::site::{PATIENCE, Site, Target, expect_contents};
 
 const ROUNDS: u32 = 6;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use binlog_e2e::connect;
 use binlog_testkit::SqlClient;
-use sqlx::mysql::MySqlConnectOptions;
 use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -127,11 +127,4 @@ async fn execute(
         }
         Err(error) => Err(error).context(sql),
     }
-}
-
-/// Opens a session with the server's own settings, as the `mysql` client does.
-pub(crate) async fn connect(client: SqlClient) -> sqlx::Result<MySqlConnection> {
-    let options = MySqlConnectOptions::new().host("127.0.0.1").port(client.port()).username("root");
-    let options = options.pipes_as_concat(false).no_engine_substitution(false).timezone(None);
-    MySqlConnection::connect_with(&options).await
 }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use binlog_e2e::connect;
 use binlog_testkit::{SqlClient, TidbVersion};
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
@@ -11,7 +12,6 @@ use sqlx::AssertSqlSafe;
 
 use crate::node::Node;
 use crate::replicate::restore;
-use crate::sessions::connect;
 use crate::site::{Mode, Site, Target, expect_contents, reparo};
 
 const WRITERS: usize = 3;

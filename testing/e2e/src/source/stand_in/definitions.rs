@@ -7,8 +7,8 @@ use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{ColumnType, Table, TableBuilder, TableKind, TableRef, flag, tp};
 use binlog_types::{SchemaVersion, TableId};
 
-use super::connection::Connection;
 use super::queries::quoted;
+use crate::Connection;
 
 pub(super) const CHARSET: &str = "utf8mb4";
 pub(super) const COLLATION: &str = "utf8mb4_bin";

@@ -14,11 +14,11 @@ use binlog_types::{CommitTs, SchemaVersion, TableId, Ts};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::connection::Connection;
 use super::definitions::{self, CHARSET, COLLATION, Definition};
 use super::queries::quoted;
 use super::rows;
 use super::versions::{FROZEN, Version, Versions};
+use crate::Connection;
 use crate::source::binlog_writer::CommitTsChoice;
 use crate::source::job::Job;
 use crate::source::tidb::Tidb;
@@ -77,7 +77,7 @@ impl Engine {
         let mut session = Session::default();
         let mut statements = split_statements(sql).into_iter();
         let result = statements.try_for_each(|sql| self.run_statement(sql, &mut session));
-        self.connection.query("ROLLBACK; USE information_schema; SET sql_mode = DEFAULT")?;
+        self.connection.run("ROLLBACK; USE information_schema; SET sql_mode = DEFAULT")?;
         result.map(|()| session.output)
     }
 
@@ -166,7 +166,7 @@ impl Engine {
     }
 
     fn run_ddl(&mut self, ddl: &str, database: &str) -> Result<()> {
-        self.connection.query(ddl)?;
+        self.connection.run(ddl)?;
         let notes = self.connection.texts("SHOW WARNINGS")?;
         if notes.iter().flatten().any(|value| NOTHING_DONE.contains(&value.as_str())) {
             return Ok(());

@@ -9,7 +9,6 @@
 //! It has no partitions, foreign keys or generated columns. Every primary key is clustered. A view
 //! can only be created.
 
-mod connection;
 mod definitions;
 mod engine;
 mod pump;
@@ -27,12 +26,12 @@ use binlog_types::Ts;
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
-use self::connection::Connection;
 use self::engine::Engine;
 use self::pump::Pump;
 pub use self::queries::with_row_ids;
 use self::versions::{FROZEN, Versions};
 use super::tidb::{Committed, Tidb};
+use crate::Connection;
 use crate::programs::program;
 
 const OPTIONS: [&str; 8] = [
@@ -99,7 +98,7 @@ impl StandIn {
         let cluster = Arc::new(Mutex::new(cluster));
         let versions = Arc::default();
         let port = serve_snapshots(&server, &cluster, Arc::clone(&versions))?;
-        let connection = Connection::open(&server.url())?;
+        let connection = Connection::open(*server)?;
         let hosts = Vec::from_iter(pumps.iter().map(Pump::host));
         let tidb = connection.block_on(Tidb::connect(Arc::clone(&cluster), &pd_url, &hosts))?;
         let engine = Mutex::new(Engine::new(connection, tidb, versions));
@@ -209,8 +208,8 @@ impl StandIn {
     /// # Errors
     /// When the query fails, or GC has passed the snapshot.
     pub fn sql_at(&self, snapshot: Ts, query: &str) -> Result<String> {
-        let mut connection = Connection::open(&self.url())?;
-        connection.query(&format!("SET SESSION tidb_snapshot = '{snapshot}'"))?;
+        let mut connection = Connection::open(SqlClient::new(self.port))?;
+        connection.run(&format!("SET SESSION tidb_snapshot = '{snapshot}'"))?;
         connection.lines(query)
     }
 

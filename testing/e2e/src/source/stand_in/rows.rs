@@ -9,8 +9,7 @@ use binlog_catalog::{Column, Table, Value, flag, tp};
 use binlog_testkit::Row;
 use bytes::Bytes;
 
-use super::connection::Connection;
-use crate::new_row_id;
+use crate::{Connection, new_row_id};
 
 /// Returns the query for the exact values of the table `name`.
 pub(super) fn query(name: &str, table: &Table) -> String {
@@ -25,7 +24,7 @@ pub(super) fn query(name: &str, table: &Table) -> String {
 
 /// Returns the rows of the table `name`, sorted.
 pub(super) fn read(connection: &mut Connection, name: &str, table: &Table) -> Result<Vec<Row>> {
-    let mut rows = connection.query(&query(name, table))?;
+    let mut rows = connection.rows(&query(name, table))?;
     rows.sort_unstable();
     Ok(rows)
 }

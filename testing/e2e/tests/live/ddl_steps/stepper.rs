@@ -7,12 +7,12 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
+use binlog_e2e::connect;
 use binlog_testkit::{SqlClient, TidbCluster};
 use binlog_types::Ts;
 use sqlx::{AssertSqlSafe, MySqlConnection, Row as _};
 use tokio::time::sleep;
 
-use crate::sessions::connect;
 use crate::site::PATIENCE;
 
 /// Longer than a pump waits for the job of a schema version.

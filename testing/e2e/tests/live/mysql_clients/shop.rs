@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use binlog_e2e::connect;
 use binlog_testkit::SqlClient;
 use sqlx::AssertSqlSafe;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-
-use crate::sessions::connect;
 
 /// Three of Flink's chunks, one for each reader.
 const ORDERS: u32 = 17_000;

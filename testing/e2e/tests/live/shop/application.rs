@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use binlog_e2e::connect;
 use binlog_testkit::SqlClient;
 use rand::rngs::SmallRng;
 use rand::seq::IteratorRandom as _;
@@ -12,7 +13,6 @@ use sqlx::mysql::MySqlQueryResult;
 use sqlx::{AssertSqlSafe, MySqlConnection};
 
 use super::ledger::{Action, Ledger, Row, TABLES, Write, insert_of};
-use crate::sessions::connect;
 
 const PAUSE: Duration = Duration::from_millis(40);
 /// An innocent job replaces so many sessions, so often.

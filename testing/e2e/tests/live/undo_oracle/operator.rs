@@ -7,11 +7,10 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use anyhow::Result;
-use binlog_e2e::program;
+use binlog_e2e::{Connection, program};
 use binlog_testkit::{Process, SqlClient};
 
 use super::report::Report;
-use super::source::Connection;
 
 const UNDO_TABLE: &str = "tidb_binlog_reparo.`undo`";
 const POLL_INTERVAL: Duration = Duration::from_millis(4);
@@ -49,7 +48,7 @@ impl NextRun {
             self.condition
         );
         let row = connection.first_row(&sql);
-        connection.query("ROLLBACK").ok()?;
+        connection.run("ROLLBACK").ok()?;
         let [id, state, done, take_back] = row.ok()?.try_into().ok()?;
         let is_finished = state == "finished";
         Some(SavedRun { id, is_finished, done_changes: done.parse().ok()?, take_back })
@@ -61,7 +60,7 @@ impl NextRun {
 }
 
 fn run_ids(connection: &mut Connection, condition: &str) -> Vec<String> {
-    let rows = connection.query(&format!("SELECT id FROM {UNDO_TABLE} WHERE {condition}"));
+    let rows = connection.rows(&format!("SELECT id FROM {UNDO_TABLE} WHERE {condition}"));
     // Before the first run, there is no table.
     rows.unwrap_or_default().into_iter().flatten().flatten().collect()
 }
@@ -70,7 +69,7 @@ fn run_ids(connection: &mut Connection, condition: &str) -> Vec<String> {
 pub(super) fn forget_runs(connection: &mut Connection, ids: &[String]) -> Result<()> {
     if !ids.is_empty() {
         connection
-            .query(&format!("DELETE FROM {UNDO_TABLE} WHERE id IN ('{}')", ids.join("', '")))?;
+            .run(&format!("DELETE FROM {UNDO_TABLE} WHERE id IN ('{}')", ids.join("', '")))?;
     }
     Ok(())
 }

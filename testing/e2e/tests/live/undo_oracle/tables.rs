@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
+use binlog_e2e::Connection;
 
 use super::model::{Change, Definition, History, Prediction, Row, RowId, Write, literal};
-use super::source::Connection;
 
 /// The sorted rows of each table.
 pub(super) type Contents = BTreeMap<String, Vec<Row>>;
@@ -44,7 +44,7 @@ pub(super) fn in_model(history: &History) -> Contents {
 }
 
 fn read(connection: &mut Connection, table: &str) -> Result<Vec<Row>> {
-    let mut rows = connection.query(&format!("SELECT * FROM {table}"))?;
+    let mut rows = connection.rows(&format!("SELECT * FROM {table}"))?;
     rows.sort();
     Ok(rows)
 }

@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
+use binlog_e2e::connect;
 use binlog_testkit::{Comparison, DatabaseContents, Row, SqlClient, TableContents};
 use sqlx::mysql::MySqlRow;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteRow};
@@ -12,7 +13,6 @@ use tokio::runtime::{Builder, Runtime};
 
 use super::model::NamedRow;
 use crate::generator::table::{Name, quoted};
-use crate::sessions::connect;
 use crate::site::PATIENCE;
 
 /// The generated column. A difference in it is none for `compare`.

@@ -13,7 +13,7 @@ use binlog_testkit::{FakePump, ddl_binlog, job_value};
 use binlog_types::{SchemaVersion, SystemClock};
 use prost::Message as _;
 
-use super::connection::DATABASE;
+use super::DATABASE;
 use super::tidb_json::table_after;
 use crate::site::Mode;
 use crate::undo_oracle::model::{Change, Changes, Definition, Row, as_shown};

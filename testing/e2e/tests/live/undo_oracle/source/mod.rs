@@ -1,18 +1,31 @@
 //! Where the tables and the binlogs of a scenario are: in a real TiDB, or in a stand-in.
 
 mod binlogs;
-mod connection;
 mod real_index;
 mod stand_in;
 mod tidb;
 mod tidb_json;
 
 use anyhow::Result;
+use binlog_e2e::Connection;
+use binlog_testkit::SqlClient;
 
-pub(super) use self::connection::{Connection, DATABASE};
 pub(super) use self::stand_in::StandIn;
 pub(super) use self::tidb::Tidb;
 use super::model::{Changes, Definition};
+
+/// It has the tables of all scenarios.
+pub(super) const DATABASE: &str = "shop";
+
+fn open_database(client: SqlClient) -> Result<Connection> {
+    let mut connection = Connection::open(client)?;
+    // Only without the strict mode can an ENUM get its error value.
+    connection.run(&format!(
+        "SET sql_mode = ''; CREATE DATABASE IF NOT EXISTS {DATABASE} COLLATE utf8mb4_bin; USE \
+         {DATABASE}"
+    ))?;
+    Ok(connection)
+}
 
 pub(super) trait Source {
     fn connection(&mut self) -> &mut Connection;

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use binlog_e2e::Connection;
 use binlog_testkit::{FakePump, Mariadb, SqlServer};
 
 use super::binlogs::Binlogs;
 use super::real_index::{RECORD_DISTANCE, RealIndex};
-use super::{Connection, Source};
+use super::{Source, open_database};
 use crate::site::Mode;
 use crate::undo_oracle::model::{Change, Changes, Column, Definition, Kind, Value};
 
@@ -38,9 +39,9 @@ pub(crate) struct StandIn {
 impl StandIn {
     pub(crate) fn start(mode: Mode) -> Result<Self> {
         let server = Mariadb::start_with(&OPTIONS)?;
-        let mut connection = Connection::open(*server)?;
-        connection.query("SET sql_log_bin = 0")?;
-        let binlogs = Binlogs::new(mode, connection.runtime.block_on(FakePump::start("pump")));
+        let mut connection = open_database(*server)?;
+        connection.run("SET sql_log_bin = 0")?;
+        let binlogs = Binlogs::new(mode, connection.block_on(FakePump::start("pump")));
         Ok(StandIn {
             connection,
             binlogs,
@@ -130,7 +131,7 @@ impl Source for StandIn {
 
     fn reset(&mut self) -> Result<()> {
         for table in self.tables.drain(..) {
-            self.connection.query(&format!("DROP TABLE IF EXISTS {table}"))?;
+            self.connection.run(&format!("DROP TABLE IF EXISTS {table}"))?;
         }
         (_, self.forwarded) = self.binlog_end()?;
         self.binlogs.reset()
@@ -138,14 +139,14 @@ impl Source for StandIn {
 
     fn define(&mut self, sql: &str, table: &str, definition: &Definition) -> Result<()> {
         self.forward()?;
-        self.connection.query(sql)?;
+        self.connection.run(sql)?;
         self.tables.push(table.to_owned());
         self.binlogs.define(sql, table, definition)
     }
 
     fn commit(&mut self, sql: &str, changes: &Changes) -> Result<u64> {
         self.forward()?;
-        self.connection.query(&format!("BEGIN; {sql} COMMIT"))?;
+        self.connection.run(&format!("BEGIN; {sql} COMMIT"))?;
         self.binlogs.commit(changes)
     }
 

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use binlog_e2e::Connection;
 use binlog_proto::store::HelloRequest;
 use binlog_proto::store::store_client::StoreClient;
 use tokio::time::{sleep, timeout};
 
-use super::{Connection, Source};
+use super::{Source, open_database};
 use crate::node::Node;
 use crate::site::{PATIENCE, Site};
 use crate::undo_oracle::model::{Changes, Definition};
@@ -23,7 +24,7 @@ pub(crate) struct Tidb {
 impl Tidb {
     pub(crate) fn connect(site: &Site) -> Result<Self> {
         Ok(Tidb {
-            connection: Connection::open(site.source.client())?,
+            connection: open_database(site.source.client())?,
             pd_address: site.source.pd_address(),
             pump_ports: site.pumps.iter().map(Node::port).collect(),
         })
@@ -40,7 +41,7 @@ impl Source for Tidb {
     }
 
     fn define(&mut self, sql: &str, _: &str, _: &Definition) -> Result<()> {
-        self.connection.query(sql).map(drop)
+        self.connection.run(sql)
     }
 
     fn commit(&mut self, sql: &str, _: &Changes) -> Result<u64> {
@@ -62,7 +63,7 @@ impl Source for Tidb {
     fn flags_to_read(&mut self, seen: u64) -> Result<Vec<String>> {
         for port in &self.pump_ports {
             let waiting = async { timeout(PATIENCE, wait_for_watermark(*port, seen)).await };
-            self.connection.runtime.block_on(waiting).context("a pump does not advance")??;
+            self.connection.block_on(waiting).context("a pump does not advance")??;
         }
         Ok(vec![format!("-from=pd://{}", self.pd_address), format!("-seen-tso={seen}")])
     }
