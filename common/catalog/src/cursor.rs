@@ -52,7 +52,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The bytes of the statement from the token at the position `start` up to the cursor.
-    pub fn bytes_since(&self, start: usize) -> Range<usize> {
+    pub(crate) fn bytes_since(&self, start: usize) -> Range<usize> {
         let read = self.before().get(start..).unwrap_or_default();
         read.first().zip(read.last()).map_or(0..0, |(first, last)| first.start..last.end())
     }
@@ -63,7 +63,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Like [`Self::rest`], but stops at the end of the enclosing parentheses.
-    pub fn rest_in_brackets(&self) -> &'a [Token<'a>] {
+    pub(crate) fn rest_in_brackets(&self) -> &'a [Token<'a>] {
         let mut ahead = *self;
         let mut depth = 1;
         ahead.take_until(|token| {
@@ -119,7 +119,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Skips `IF [NOT] EXISTS`.
-    pub fn skip_if_exists(&mut self) {
+    pub(crate) fn skip_if_exists(&mut self) {
         if self.take("if") {
             self.take("not");
             self.take("exists");
@@ -183,7 +183,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Consumes `table` or `database.table`.
-    pub fn take_table(&mut self) -> Option<Name> {
+    pub(crate) fn take_table(&mut self) -> Option<Name> {
         let first = self.take_name()?;
         if !self.take(".") {
             return Some((None, first));
