@@ -241,9 +241,9 @@ fn effect(report: &UndoReport) -> Html {
         table {
             tr {
                 th { "Table" }
-                th.number { "Rows to restore" }
-                th.number { "Rows that get their old values" }
-                th.number { "Rows that are deleted" }
+                th.number { "Rows to reinsert" }
+                th.number { "Rows to update" }
+                th.number { "Rows to delete" }
             }
             @for (table, rows) in &report.tables {
                 tr {
