@@ -3,12 +3,12 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
+use binlog_testkit::free_port;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::process::{self, Meter, Usage};
@@ -69,9 +69,7 @@ impl Pump {
         dir: &Path,
         cluster_flags: &[&OsStr],
     ) -> anyhow::Result<Self> {
-        // Dropping the listener frees the port for the pump. Another process is unlikely to take it
-        // in between.
-        let addr = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+        let addr = format!("127.0.0.1:{}", free_port());
         let log = dir.join("pump.log");
         let file = File::create(&log)?;
         let mut server = Server(

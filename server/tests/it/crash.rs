@@ -3,6 +3,7 @@
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use binlog_testkit::free_port;
 use tokio::time::{sleep, timeout};
 
 use crate::harness::{Client, Root, commit, prewrite, text};
@@ -16,10 +17,6 @@ impl Drop for Program {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
-}
-
-fn free_port() -> u16 {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
 async fn start(root: &Root, addr: &str) -> (Program, Client) {

@@ -6,7 +6,7 @@ use binlog_cluster::{NodeKind, NodeState, NodeStatus, Registry};
 use binlog_proto::binlog::cistern_server::{Cistern, CisternServer};
 use binlog_proto::binlog::pump_client::PumpClient;
 use binlog_proto::binlog::{NotifyReq, NotifyResp, Pos, PullBinlogReq};
-use binlog_testkit::FakeCluster;
+use binlog_testkit::{FakeCluster, free_port};
 use binlog_types::{NodeId, TlsConfig};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A free address.
 fn free_addr() -> String {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+    format!("127.0.0.1:{}", free_port())
 }
 
 /// The registry may still show the pump as online. If the pump refuses the connection, TiDB uses

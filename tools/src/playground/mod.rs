@@ -10,8 +10,8 @@
 //! The programs run as child processes. They are stopped when the playground exits, unless `-keep`
 //! is given.
 //!
-//! `steps` is the script of the demo. It takes files and ports from `paths`, starts the programs
-//! through `nodes`, and verifies the rows with `compare`.
+//! `steps` is the script of the demo. It takes its files from `paths`, starts the programs through
+//! `nodes`, and verifies the rows with `compare`.
 
 mod compare;
 mod nodes;

@@ -1,42 +1,31 @@
-//! The playground's directory, executable and addresses.
+//! The playground's directory and executable.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 
 use super::PlaygroundOptions;
 
-/// How many pumps there are.
-pub(crate) const PUMPS: usize = 2;
-
-/// Paths and addresses of a playground.
+/// Paths of a playground.
 #[derive(Debug)]
 pub(crate) struct PlaygroundPaths {
     /// Holds all files of the playground.
     pub(crate) dir: PathBuf,
-    /// `host:port` of each pump.
-    pub(crate) pumps: Vec<String>,
-    /// `host:port` of the drainer.
-    pub(crate) drainer: String,
     /// This executable, which is also pump, drainer and reparo: the first argument names the
     /// program.
     pub(crate) executable: PathBuf,
 }
 
 impl PlaygroundPaths {
-    /// Creates the directory and reserves the addresses.
+    /// Creates the directory.
     pub(crate) fn prepare(options: &PlaygroundOptions) -> anyhow::Result<Self> {
         let executable = std::env::current_exe().context("find this program")?;
         let dir = match &options.dir {
             Some(dir) => create_empty_dir(dir)?,
             None => tempfile::Builder::new().prefix("tidb-binlog-playground-").tempdir()?.keep(),
         };
-        let mut ports = free_ports(PUMPS + 1)?.into_iter().map(|port| format!("127.0.0.1:{port}"));
-        let pumps = ports.by_ref().take(PUMPS).collect();
-        let drainer = ports.next().context("one more port")?;
-        Ok(PlaygroundPaths { dir, pumps, drainer, executable })
+        Ok(PlaygroundPaths { dir, executable })
     }
 
     /// A file of the playground.
@@ -66,27 +55,9 @@ fn create_empty_dir(dir: &Path) -> anyhow::Result<PathBuf> {
     dir.canonicalize().with_context(|| format!("resolve {}", dir.display()))
 }
 
-/// Finds ports that are free now. Keeps all listeners open until the end, so that the ports are
-/// distinct.
-fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
-    let listeners: Vec<TcpListener> = (0..count)
-        .map(|_| TcpListener::bind("127.0.0.1:0"))
-        .collect::<Result<_, _>>()
-        .context("find free ports")?;
-    listeners.iter().map(|l| Ok(l.local_addr()?.port())).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn ports_differ() {
-        let mut ports = free_ports(8).unwrap();
-        ports.sort_unstable();
-        ports.dedup();
-        assert_eq!(ports.len(), 8);
-    }
 
     #[test]
     fn a_used_directory_is_refused() {

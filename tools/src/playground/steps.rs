@@ -16,8 +16,12 @@ use tokio::time::Instant;
 use super::PlaygroundOptions;
 use super::compare::{Comparison, compare};
 use super::nodes::Nodes;
-use super::paths::{PUMPS, PlaygroundPaths};
+use super::paths::PlaygroundPaths;
 
+const PUMPS: usize = 2;
+/// Each program binds a free port and registers it. A port chosen in advance could be taken by
+/// another process before the program starts.
+const ADDRESS: &str = "127.0.0.1:0";
 const DATABASE: &str = "bank";
 const BRANCH: &str = "branch";
 const BRANCH_ACCOUNTS: u32 = 2000;
@@ -192,14 +196,14 @@ async fn start_pumps(paths: &PlaygroundPaths, nodes: &mut Nodes) -> anyhow::Resu
     // The demo writes little, so it may run on a nearly full disk.
     let config = "gc = \"1\"\n[storage]\nstop-write-at-available-space = \"256 MiB\"\n";
     std::fs::write(paths.file("pump.toml"), config)?;
-    for (index, address) in paths.pumps.iter().enumerate() {
-        let name = format!("pump-{}", index + 1);
+    for number in 1..=PUMPS {
+        let name = format!("pump-{number}");
         let flags = ["-data-dir", &name, "-cluster-dir", "cluster", "-config", "pump.toml"];
-        let args = [&["pump", "-node-id", &name, "-addr", address], &flags[..]].concat();
+        let args = [&["pump", "-node-id", &name, "-addr", ADDRESS], &flags[..]].concat();
         show_command(&args)?;
         nodes.start(&name, &paths.executable, &args, &paths.dir)?;
         // The first pump hands out the timestamps, so it must be online before the second starts.
-        wait_online(paths, nodes, index + 1).await?;
+        wait_online(paths, nodes, number).await?;
     }
     Ok(())
 }
@@ -229,9 +233,8 @@ async fn wait_online(
 fn start_drainer(paths: &PlaygroundPaths, nodes: &mut Nodes) -> anyhow::Result<()> {
     let flags = ["-data-dir", "drainer", "-cluster-dir", "cluster", "-initial-commit-ts", "0"];
     let destination = ["-dest-db-type", "sqlite", "-dest-path", "replica.sqlite"];
-    let args =
-        [&["drainer", "-node-id", "drainer-1", "-addr", &paths.drainer], &flags[..], &destination]
-            .concat();
+    let args = [&["drainer", "-node-id", "drainer-1", "-addr", ADDRESS], &flags[..], &destination]
+        .concat();
     show_command(&args)?;
     nodes.start("drainer", &paths.executable, &args, &paths.dir).map(drop)
 }

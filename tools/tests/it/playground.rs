@@ -15,8 +15,10 @@ fn the_accident_is_undone_and_the_stores_can_be_read() {
     );
     let told = text(&told.stdout);
     let story = [
+        "$ pump -node-id pump-2 -addr 127.0.0.1:0 ",
         "$ binlog-tools dump-range",
         "bank.accounts  id = ",
+        "$ drainer -node-id drainer-1 -addr 127.0.0.1:0 ",
         "The replica has the same",
         "DELETE FROM bank.accounts",
         "The incident is undone: 500 rows came back",
