@@ -29,7 +29,7 @@ impl Report {
         }
         self.check_exit_code(model.left())?;
         // Of the rows that it has skipped before an interruption, a run knows only the number.
-        let may_omit = self.text.contains("skipped before the undo was interrupted");
+        let may_omit = self.lines_after("  of these, the undo skipped ").next().is_some();
         let rows = model.conflicts.keys().chain(model.refused.keys());
         self.check_conflicts(history, rows, may_omit)?;
         self.check_announcements(model)
