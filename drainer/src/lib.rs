@@ -48,6 +48,7 @@ mod restarts;
 mod run;
 mod serving;
 mod settings;
+mod table_moves;
 
 pub use binlog_filter::{FilterRule, MigrateRule, Route, SourceName};
 pub use error::Error;

@@ -1,6 +1,6 @@
 //! Reads and writes `pumps.json` in the drainer's data directory. The file holds each pump's last
-//! known registry entry and store, the gaps (missing binlogs) that the operator has accepted, and
-//! the transactions to skip.
+//! known registry entry and store, the gaps (missing binlogs) that the operator has accepted, the
+//! transactions to skip, and the recently renamed tables.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,11 +9,12 @@ use std::path::{Path, PathBuf};
 use binlog_cluster::NodeStatus;
 use binlog_fs::replace_file;
 use binlog_pump_client::{LastSeenStore, ReaderState};
-use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, StoreUuid};
+use binlog_types::{ClusterId, CommitTs, Doubt, Gap, NodeId, Range, SourceGap, StoreUuid};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
+use crate::table_moves::{TableMove, TableMoves};
 
 /// The gaps and stores that the operator accepts with `accept-gap` and `accept-store`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -94,6 +95,9 @@ struct FileContent {
     /// first one of the new store. Missing in files of earlier versions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     lost_stores: BTreeMap<String, Range>,
+    /// Missing in files of earlier versions.
+    #[serde(default, skip_serializing_if = "TableMoves::is_empty")]
+    table_moves: TableMoves,
 }
 
 impl FileContent {
@@ -216,11 +220,10 @@ impl ReaderStateFile {
     ) -> Result<bool, Error> {
         let earlier = self.content.lock().selection.clone();
         if earlier.as_deref() != Some(selection) {
-            let saved = self.change(|content| {
+            self.update(|content| {
                 content.selection = Some(selection.to_owned());
                 content.reselected_in = earlier.and(partly_applied);
-            });
-            saved.map_err(|why| Error::file("update", &self.path)(std::io::Error::other(why)))?;
+            })?;
         }
         Ok(partly_applied.is_some() && self.content.lock().reselected_in == partly_applied)
     }
@@ -237,8 +240,20 @@ impl ReaderStateFile {
             return Ok(());
         }
         drop(content);
-        let saved = self.change(|content| content.trims_after = Some(now.raw()));
-        saved.map_err(|why| Error::file("update", &self.path)(std::io::Error::other(why)))
+        self.update(|content| content.trims_after = Some(now.raw()))
+    }
+
+    /// Saves `moves`. Call this before a checkpoint can cover them.
+    pub(crate) fn add_table_moves(&self, moves: Vec<TableMove>) -> Result<(), Error> {
+        if moves.is_empty() {
+            return Ok(());
+        }
+        self.update(|content| content.table_moves.add(moves))
+    }
+
+    /// See [`TableMoves::may_affect`].
+    pub(crate) fn may_have_moved(&self, doubt: &Doubt, position: CommitTs) -> bool {
+        self.content.lock().table_moves.may_affect(doubt, position)
     }
 
     /// The accepted gaps that the drainer has reached, the newest last.
@@ -314,6 +329,12 @@ impl ReaderStateFile {
             tracing::warn!(%pump, error, "cannot delete the record of an offline pump's store; if \
                 a pump of this name returns with another store, it needs accept-store");
         }
+    }
+
+    /// Like [`Self::change`], for a change without which the drainer must stop.
+    fn update(&self, change: impl FnOnce(&mut FileContent)) -> Result<(), Error> {
+        self.change(change)
+            .map_err(|why| Error::file("update", &self.path)(std::io::Error::other(why)))
     }
 
     /// Writes the file first, then changes the content in memory.

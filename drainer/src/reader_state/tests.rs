@@ -1,6 +1,6 @@
 //! Tests of the file `pumps.json`.
 
-use binlog_types::GapReason;
+use binlog_types::{DoubtCause, GapReason};
 
 use super::*;
 
@@ -196,4 +196,17 @@ fn the_frozen_lost_stores_are_read() {
     let file = ReaderStateFile::open(dir.path(), CLUSTER, AcceptSettings::default()).unwrap();
     let lost = Range { after: CommitTs::new(9), through: CommitTs::new(50) };
     assert_eq!(file.lost_stores(CommitTs::new(49)), [("pump".to_owned(), lost)]);
+}
+
+#[test]
+fn the_frozen_table_moves_are_read() {
+    let frozen = include_str!("../../../testdata/formats/pumps-table-moves.json");
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("pumps.json"), frozen).unwrap();
+    let file = ReaderStateFile::open(dir.path(), CLUSTER, AcceptSettings::default()).unwrap();
+    let moved = [("t", 19), ("u", 9), ("u", 8)].map(|(table, since)| {
+        let doubt = Doubt::new(("d", table), CommitTs::new(since), DoubtCause::Import, "why");
+        file.may_have_moved(&doubt, CommitTs::MAX)
+    });
+    assert_eq!(moved, [true, false, true]);
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::{Event, Remarks, SchemaChange};
+use binlog_catalog::{Event, Remarks};
 use binlog_cluster::{Import, ImportTask};
 use binlog_pump_client::EventBatch;
 use binlog_sink::Doubts;
@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 use crate::Error;
 use crate::context::Context;
 use crate::settings::destination::Output;
+use crate::table_moves::{TableMove, moves_of};
 
 /// The time allowed for a pump to record an import, and for the registry to respond.
 const REGISTRY_DELAY_MILLIS: u64 = 10_000;
@@ -75,13 +76,17 @@ pub(super) struct ImportCursor {
     finished: BTreeMap<ImportTask, CommitTs>,
     /// The suspect flags raised so far, each with the last known end of its import.
     raised: BTreeMap<(String, CommitTs), CommitTs>,
-    /// The last submitted event that [`moves_rows`].
-    last_move: CommitTs,
+    /// The position up to which this or an earlier run has submitted events.
+    submitted_through: CommitTs,
 }
 
 impl ImportCursor {
     pub(super) fn resuming_at(checkpoint: CommitTs) -> Self {
-        ImportCursor { resumed_at: checkpoint, ..ImportCursor::default() }
+        ImportCursor {
+            resumed_at: checkpoint,
+            submitted_through: checkpoint,
+            ..ImportCursor::default()
+        }
     }
 
     /// Waits until all imports that must precede the events of `batches` are known. Returns false
@@ -91,7 +96,7 @@ impl ImportCursor {
         let overdue: CommitTs = reached.ts().minus_millis(MAX_UNCHECKED_MILLIS).into();
         let is_files = matches!(context.settings.destination, Output::Files(_));
         let needs_answer = writes_binlog_files(context) && overdue > self.checked_through;
-        let renames = batches.iter().flat_map(|batch| &batch.events).any(moves_rows);
+        let renames = table_moves(batches).next().is_some();
         let is_awaited = |(task, import): (&ImportTask, &Import)| {
             // The stream itself flags the tables of a restore, so a rename need not wait for these.
             import.is_pending(context.approximate_now())
@@ -138,6 +143,9 @@ impl ImportCursor {
             }
             let mut remarks = Remarks::default();
             remarks.doubts = import.doubts_in(range, &settings.event_filter.table_filter);
+            let has_moved =
+                |doubt| context.reader_state.may_have_moved(doubt, self.submitted_through);
+            let has_missed_move = !task.is_restore() && remarks.doubts.iter().any(has_moved);
             for doubt in settings.routes.apply_to_remarks(remarks)?.doubts {
                 let known_end = self.raised.insert((doubt.name(), doubt.since), end);
                 if known_end != Some(end) && writes_binlog_files(context) {
@@ -146,11 +154,12 @@ impl ImportCursor {
                 // Raise each flag only once, so that it does not reappear after an operator has
                 // cleared it.
                 if known_end.is_none() {
-                    let has_missed_move = doubt.since < self.last_move && !task.is_restore();
-                    let flag = if has_missed_move { widened(&doubt) } else { doubt.clone() };
                     // The same goes for a flag of an earlier run, unless the import has continued
                     // beyond that run's checkpoint.
-                    if end > self.resumed_at || !doubts.has_raised_import(&doubt) {
+                    let is_due = end > self.resumed_at || !doubts.has_raised_import(&doubt);
+                    let flag =
+                        if is_due && has_missed_move { widened(&doubt) } else { doubt.clone() };
+                    if is_due {
                         doubts.add(flag.clone());
                         doubts.note_raised_import(&doubt);
                     }
@@ -161,9 +170,9 @@ impl ImportCursor {
                 self.finished.insert(task.clone(), end);
             }
         }
-        let events = batches.iter().flat_map(|batch| &batch.events);
-        let moves = events.filter(|event| moves_rows(event)).map(Event::commit_ts);
-        self.last_move = moves.fold(self.last_move, CommitTs::max);
+        drop(known);
+        context.reader_state.add_table_moves(table_moves(batches).collect())?;
+        self.submitted_through = self.submitted_through.max(range.through);
         Ok(new)
     }
 }
@@ -190,11 +199,8 @@ fn end_of(batches: &[EventBatch]) -> CommitTs {
     last_events.chain(batches.last().map(|batch| batch.complete_through)).max().unwrap_or_default()
 }
 
-/// Whether the event moves rows to another table name.
-fn moves_rows(event: &Event) -> bool {
-    use SchemaChange::{ExchangePartition, RenameTable};
-    let Event::Ddl(ddl) = event else { return false };
-    ddl.changes.iter().any(|change| matches!(change, RenameTable { .. } | ExchangePartition { .. }))
+fn table_moves(batches: &[EventBatch]) -> impl Iterator<Item = TableMove> {
+    batches.iter().flat_map(|batch| &batch.events).flat_map(moves_of)
 }
 
 #[cfg(test)]

@@ -267,21 +267,39 @@ fn an_import_flags_only_its_own_tables() -> Result<()> {
 #[test]
 #[ignore = "needs a server: ./dev test --all"]
 fn an_import_that_is_noted_after_a_rename_flags_all_tables() -> Result<()> {
+    note_import_after_rename("-detect-interval=1", false)
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn an_import_that_is_noted_after_a_rename_and_a_crash_flags_all_tables() -> Result<()> {
+    // With this interval, a restarted drainer looks back for an hour.
+    note_import_after_rename("-detect-interval=3600", true)
+}
+
+fn note_import_after_rename(interval_flag: &str, crashes: bool) -> Result<()> {
     let tidb = StandIn::start()?;
     let mut replica = tidb.replica(None)?;
-    replica.start(&["-detect-interval=1", &format!("-initial-commit-ts={}", tidb.now())])?;
+    let flags = [interval_flag, &format!("-initial-commit-ts={}", tidb.now())];
+    replica.start(&flags)?;
     tidb.sql("CREATE DATABASE shop")?;
     let table = create(&tidb, "shop.staging")?;
     let imported_at = CommitTs::from(tidb.now());
     tidb.sql("RENAME TABLE shop.staging TO shop.live")?;
     let renamed_at = tidb.last_commit();
     replica.wait_for_status(|status| status["LastTS"].as_u64() >= Some(renamed_at.raw()))?;
+    if crashes {
+        replica.kill9();
+    }
 
     let task = serde_json::from_value(format!("ingestion/{table}/5c2f").into())?;
     tokio::runtime::Runtime::new()?.block_on(async {
         let registry = Registry::etcd(&[tidb.pd_url()], &TlsConfig::default()).await?;
         registry.note_imports(vec![task], imported_at, imported_at).await
     })?;
+    if crashes {
+        replica.start(&flags)?;
+    }
     replica.wait_for_status(|status| status["TablesInDoubt"][0]["table"] == "*.*")
 }
 
