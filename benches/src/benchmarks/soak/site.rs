@@ -27,6 +27,8 @@ use crate::session::Session;
 use crate::{reparo, report};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
+/// How long a reader whose end is known may make no progress.
+const READER_PATIENCE: Duration = Duration::from_mins(2);
 
 pub(super) struct Site {
     pub(super) target: Target,
@@ -46,6 +48,21 @@ pub(super) struct OwnPump {
 pub(super) struct Position {
     pub(super) commit_ts: AtomicU64,
     pub(super) transactions: AtomicU64,
+}
+
+impl Position {
+    /// Returns the commit_ts once `end` is known and the reader has not advanced for `patience`.
+    /// Before that, the run stalls the pump on purpose.
+    async fn stalled(&self, end: &AtomicU64, patience: Duration) -> u64 {
+        loop {
+            let is_ending = end.load(Ordering::Relaxed) != u64::MAX;
+            let before = self.commit_ts.load(Ordering::Relaxed);
+            tokio::time::sleep(patience).await;
+            if is_ending && self.commit_ts.load(Ordering::Relaxed) == before {
+                return before;
+            }
+        }
+    }
 }
 
 /// Runs work that would have its own machine in production. It gets the lowest scheduling priority,
@@ -105,11 +122,22 @@ impl Site {
         let has_moved_to_archive = |error: &anyhow::Error| {
             error.downcast_ref().is_some_and(|status: &Status| status.code() == Code::Unavailable)
         };
-        loop {
-            match self.read_one_stream(position, end).await {
-                Err(error) if has_moved_to_archive(&error) => tokio::time::sleep(RETRY_PAUSE).await,
-                result => return result,
+        let reading = async {
+            loop {
+                match self.read_one_stream(position, end).await {
+                    Err(error) if has_moved_to_archive(&error) => {
+                        tokio::time::sleep(RETRY_PAUSE).await
+                    }
+                    result => return result,
+                }
             }
+        };
+        tokio::select! {
+            result = reading => result,
+            commit_ts = position.stalled(end, READER_PATIENCE) => Err(anyhow!(
+                "the pump has sent nothing after commit_ts {commit_ts} for {} s; see its log",
+                READER_PATIENCE.as_secs()
+            )),
         }
     }
 
@@ -226,5 +254,22 @@ impl OwnPump {
             false => registry.release_hold(None, Ts::ZERO).await?,
         };
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_reader_counts_as_stalled_only_after_the_writers_have_ended() {
+        let position = Position { commit_ts: 7.into(), ..Position::default() };
+        let end = AtomicU64::new(u64::MAX);
+        let patience = Duration::from_millis(1);
+        assert!(timeout(50 * patience, position.stalled(&end, patience)).await.is_err());
+        end.store(9, Ordering::Relaxed);
+        assert_eq!(position.stalled(&end, patience).await, 7);
     }
 }
