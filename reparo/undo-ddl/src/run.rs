@@ -10,6 +10,7 @@ use binlog_catalog::meta::job_type;
 use binlog_catalog::names::QualifiedName;
 use binlog_catalog::undo_marks::marker;
 use binlog_catalog::{Column, Ddl, Event, TableFilter, TableRef};
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_error::undo_ddl::DdlUndoError;
 use binlog_hints::flashback::full_name;
@@ -236,7 +237,7 @@ impl<'a> Run<'a> {
     fn note_other_tables(&mut self) {
         let others = self.unselected_tables();
         if others > 0 {
-            self.report.say(format!("-table leaves out {others} tables of this DDL"));
+            self.report.say(format!("-table leaves out {} of this DDL", counted(others, "table")));
         }
         if self.ddl.job_type == job_type::MULTI_SCHEMA_CHANGE {
             let text = "only the dropped and narrowed columns and their indexes return: other \

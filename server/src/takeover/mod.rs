@@ -17,6 +17,7 @@ mod value_log;
 
 use std::path::Path;
 
+use binlog_cli::text::counted;
 use binlog_cluster::{NodeKind, NodeState, NodeStatus, Registry};
 use binlog_storage::Store;
 use binlog_types::{CommitTs, REGISTRATION_TS_KEY, Range, Ts};
@@ -192,15 +193,13 @@ fn binlogs_of_other_pump(
     let unread = if is_offline {
         None
     } else if log.unread > 0 {
-        let count = log.unread;
+        let count = counted(log.unread, "transaction");
         let first = log.first_unread;
-        Some(format!("{count} transactions from commit_ts {first} on; {reader}"))
+        Some(format!("{count} from commit_ts {first} on; {reader}"))
     } else {
-        let count = log.unresolved.len();
+        let count = counted(log.unresolved.len(), "transaction");
         log.unresolved.first().map(|start_ts| {
-            format!(
-                "{count} transactions without a known outcome, the first with start_ts {start_ts}"
-            )
+            format!("{count} without a known outcome, the first with start_ts {start_ts}")
         })
     };
     let through =
@@ -253,7 +252,7 @@ mod tests {
         assert_eq!(until, 20);
         assert!(
             late.contains(
-                "1 transactions from commit_ts 10 on; drainer d (paused) has read up to 9"
+                "1 transaction from commit_ts 10 on; drainer d (paused) has read up to 9"
             ),
             "{late}"
         );
@@ -279,7 +278,7 @@ mod tests {
         let drainers = [node("d", NodeState::Online, 10)];
         let (_, open) = served_by_original(&log, &node("pump", NodeState::Paused, 10), &drainers);
         assert!(
-            open.contains("1 transactions without a known outcome, the first with start_ts 12"),
+            open.contains("1 transaction without a known outcome, the first with start_ts 12"),
             "{open}"
         );
         assert_eq!(

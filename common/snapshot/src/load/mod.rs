@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use binlog_catalog::names::QualifiedName;
 use binlog_cli::Progress;
+use binlog_cli::text::counted;
 use binlog_formats::backup::DumpForm;
 use binlog_sink::{Doubts, TableMapper};
 use binlog_sql_client::Destination;
@@ -99,8 +100,9 @@ impl Load<'_> {
         load_table.save_end().await?;
         let seconds = started_at.elapsed().as_secs_f64();
         tracing::info!(
-            "loaded and counted {rows} rows of {} tables in {seconds:.1} s",
-            names.len()
+            "loaded and counted {} of {} in {seconds:.1} s",
+            counted(rows, "row"),
+            counted(names.len(), "table")
         );
         Ok(())
     }

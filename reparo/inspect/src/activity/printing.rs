@@ -77,7 +77,11 @@ impl fmt::Display for Activity {
             }
         }
         if tables.len() > self.top {
-            writeln!(f, "and {} more tables (-top shows more)", tables.len() - self.top)?;
+            writeln!(
+                f,
+                "and {} (-top shows more)",
+                counted(tables.len() - self.top, "more table")
+            )?;
         }
         writeln!(f, "largest transactions:")?;
         for transaction in &self.largest_transactions {

@@ -1,6 +1,7 @@
 //! Determines which mistakes are still unresolved, and suggests a single undo command for each.
 
 use binlog_anomaly::{Accident, AccidentKind, Undone};
+use binlog_cli::text::counted;
 use binlog_hints::common_flags::CommonFlags;
 use binlog_hints::suggestions;
 use binlog_runner::Context;
@@ -156,7 +157,12 @@ impl Activity {
         let restore = || suggestions::restore(&self.common_flags, *commit_ts, None);
         Remedy {
             commit_ts: *commit_ts,
-            title: format!("{rows} rows of {} were deleted ({time})", tables.join(", ")),
+            title: format!(
+                "{} of {} {} deleted ({time})",
+                counted(*rows, "row"),
+                tables.join(", "),
+                if *rows == 1 { "was" } else { "were" }
+            ),
             command: undo.unwrap_or_else(restore),
             search: Search { records: vec![delete.record()], table: None, is_ddl: false },
         }

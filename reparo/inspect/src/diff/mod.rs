@@ -9,6 +9,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use binlog_catalog::{ChangeKind, Chunk, Event, RowChange, Transaction};
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_hints::loss::Loss;
 use binlog_net_changes::{Image, MemoryLimits, NetChange, NetChangeBuilder, TableVersions};
@@ -290,7 +291,11 @@ impl fmt::Display for DiffReport {
             writeln!(f, "{} row(s) changed, but are as they were at the start", self.equal_rows)?;
         }
         let rows: u64 = self.tables.values().map(RowCounts::total).sum();
-        write!(f, "{rows} row(s) differ, after {} changes", self.summary.counts.rows.total())
+        write!(
+            f,
+            "{rows} row(s) differ, after {}",
+            counted(self.summary.counts.rows.total(), "change")
+        )
     }
 }
 

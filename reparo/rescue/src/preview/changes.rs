@@ -141,7 +141,7 @@ impl Changes {
             let mut rest = TableChanges::default();
             let others = rows.drain(SHOWN_TABLES..).map(|(_, table)| rest.add(&table)).count();
             rows.sort_by(|one, other| one.0.cmp(&other.0));
-            rows.push((format!("{others} more tables (-v)"), rest));
+            rows.push((format!("{} (-v)", counted(others, "more table")), rest));
         }
         let Some(longest) = rows.iter().map(|(name, _)| name.chars().count()).max() else {
             return Vec::new();

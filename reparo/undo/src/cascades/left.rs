@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::names::QualifiedName;
+use binlog_cli::text::counted;
 use binlog_hints::flashback::full_name;
 use binlog_types::{RecordId, TransactionId};
 
@@ -89,9 +90,9 @@ impl LeftRows {
             );
         }
         let verb = if self.possible == 0 { "has changed" } else { "may have changed" };
-        let rows = self.certain + self.possible;
+        let rows = counted(self.certain + self.possible, "row");
         format!(
-            "a foreign key {verb} {rows} rows of {table} together with the selected ones, and this \
+            "a foreign key {verb} {rows} of {table} together with the selected ones, and this \
              undo leaves them out"
         )
     }

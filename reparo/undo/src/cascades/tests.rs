@@ -89,7 +89,7 @@ fn only_the_descendants_of_selected_rows_are_named() {
     ];
     assert_eq!(
         left(&cascades(&[("a", "b"), ("b", "c")]), &delete("a", ["e", ""]), &others),
-        "has changed 1 rows of d.b; has changed 1 rows of d.c"
+        "has changed 1 row of d.b; has changed 1 row of d.c"
     );
 }
 
@@ -108,7 +108,7 @@ fn a_key_without_an_action_on_delete_cascades_only_with_updates() {
     assert_eq!(left(&keys, &parent, &[delete("b", ["x", "1"])]), "");
     let moved =
         [update("b", ["x", "1"], ["x", "2"]), change("a", ChangeKind::Insert(row(["2", ""])))];
-    assert_eq!(left(&keys, &parent, &moved), "has changed 1 rows of d.b");
+    assert_eq!(left(&keys, &parent, &moved), "has changed 1 row of d.b");
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn a_captured_update_may_be_a_replace() {
     let children = [delete("b", ["x", "1"])];
     assert_eq!(left(&keys, &parent, &children), "");
     keys.has_net_changes = true;
-    assert_eq!(left(&keys, &parent, &children), "may have changed 1 rows of d.b");
+    assert_eq!(left(&keys, &parent, &children), "may have changed 1 row of d.b");
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn a_table_that_is_not_captured_is_named_but_not_suggested() {
     keys.uncaptured.insert(QualifiedName::new("d", "b"));
     assert_eq!(
         left(&keys, &delete("a", ["1", ""]), &[delete("c", ["7", "x"])]),
-        "may have changed rows of d.b; may have changed 1 rows of d.c"
+        "may have changed rows of d.b; may have changed 1 row of d.c"
     );
     assert_eq!(left(&keys, &update("a", ["1", "old"], ["1", "new"]), &[]), "");
     let selected = TableFilter::new(&[], &[("d".into(), "a".into())], &[], &[]).unwrap();
@@ -159,7 +159,7 @@ fn a_transaction_with_too_many_links_is_followed_by_its_tables() {
         check.add_change(&transaction(5), &parent, true);
     }
     check.add_change(&transaction(5), &delete("b", ["x", "2"]), false);
-    assert_eq!(summary(check), "may have changed 1 rows of d.b");
+    assert_eq!(summary(check), "may have changed 1 row of d.b");
 }
 
 #[test]

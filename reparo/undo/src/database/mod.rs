@@ -28,6 +28,7 @@ mod unit_writer;
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_error::undo::UndoError;
 use binlog_range::RangeSettings;
@@ -414,7 +415,10 @@ async fn record_start(
     }
     if let Some(rows) = settings.batch_rows {
         let take_back = undo.take_back_text(". To stop and");
-        tracing::info!("undoing {} changes, {rows} in a transaction{take_back}", undo.total);
+        tracing::info!(
+            "undoing {}, {rows} in a transaction{take_back}",
+            counted(undo.total, "change")
+        );
     }
     Ok(())
 }

@@ -134,7 +134,7 @@ impl fmt::Display for UndoReport {
         let more =
             self.conflict_count.saturating_sub(self.conflicts.len() as u64 + self.further_copies);
         if more > 0 {
-            writeln!(f, "and {more} more conflicts")?;
+            writeln!(f, "and {}", counted(more, "more conflict"))?;
         }
         for line in self.included_lines() {
             writeln!(f, "{line}")?;

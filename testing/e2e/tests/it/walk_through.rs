@@ -109,7 +109,7 @@ async fn rows_come_back_with_the_commands_of_the_recovery_pages() -> Result<()> 
         activity.split(" -txn ").nth(1).and_then(|rest| rest.split_whitespace().next());
     manual.replace("470641433747128323", transaction.context("`activity` names no transaction")?);
 
-    manual.run("by-hand", "reparo activity", &format!("1 rows of {TABLE} were deleted"))?;
+    manual.run("by-hand", "reparo activity", &format!("1 row of {TABLE} was deleted"))?;
     manual.run("by-hand", "reparo look", "DELETE")?;
     manual.run("by-hand", "reparo diff", TABLE)?;
     manual.run("undo", "-txn", "1 rows")?;

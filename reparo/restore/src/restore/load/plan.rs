@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_formats::backup::{Backup, BackupKind};
 use binlog_object_store::Location;
@@ -142,18 +143,17 @@ impl LoadPlan {
             ""
         };
         let size = format!("{}{compressed}", ByteSize(backup.bytes()));
-        let tables = self.tables.len();
-        let count = files.len();
+        let tables = counted(self.tables.len(), "table");
+        let files = counted(files.len(), "file");
         let dir = backup.dir.display();
         match self.decision {
             Decision::Load => format!(
-                "loads the full backup {dir} first: {tables} tables, {count} files with rows \
+                "loads the full backup {dir} first: {tables}, {files} with rows \
                  ({size}). The destination needs about twice the size of the uncompressed files"
             ),
             Decision::Resume => {
                 format!(
-                    "resumes loading the full backup {dir}: {tables} tables, {count} files with \
-                     rows ({size})"
+                    "resumes loading the full backup {dir}: {tables}, {files} with rows ({size})"
                 )
             }
             Decision::AlreadyLoaded(_) => self.why_not_loaded(),
