@@ -106,8 +106,8 @@ impl FileContent {
         let unreadable = |why: String| {
             Error::Config(format!(
                 "{} is unreadable ({why}); correct it, or move it away. Without it, the drainer \
-                 does not notice if a pump has lost its store, and forgets accepted gaps and \
-                 skipped transactions",
+                 does not notice if a pump has lost its store, and forgets accepted gaps, \
+                 skipped transactions and recent renames",
                 path.display()
             ))
         };

@@ -1,4 +1,4 @@
-//! Remembers the tables whose rows were recently moved to another name by a RENAME or an EXCHANGE.
+//! Remembers the tables whose rows a RENAME, EXCHANGE or FLASHBACK has moved to another name.
 //!
 //! An import is reported out of band, under the table's name at that time. If the report arrives
 //! after the stream has moved the rows, a suspect flag for that name would miss them.
@@ -13,18 +13,21 @@ use serde::{Deserialize, Serialize};
 /// The number of names to remember. A forgotten move can only flag more tables than necessary.
 const MAX_NAMES: usize = 100;
 
-/// The commit_ts of a DDL, and a name from or to which it has moved rows.
-pub(crate) type TableMove = (CommitTs, QualifiedName);
+/// The commit_ts of a DDL, and a name from or to which it has moved rows. `None`: the DDL does not
+/// name the origin of the rows.
+pub(crate) type TableMove = (CommitTs, Option<QualifiedName>);
 
 /// Returns the moves of `event`.
 pub(crate) fn moves_of(event: &Event) -> impl Iterator<Item = TableMove> {
-    use SchemaChange::{ExchangePartition, RenameTable};
     let changes = if let Event::Ddl(ddl) = event { &ddl.changes[..] } else { &[] };
-    changes
-        .iter()
-        .filter(|change| matches!(change, RenameTable { .. } | ExchangePartition { .. }))
-        .flat_map(SchemaChange::tables)
-        .map(|table| (event.commit_ts(), QualifiedName::of(table)))
+    let names = changes.iter().flat_map(|change| match change {
+        SchemaChange::RenameTable { .. } | SchemaChange::ExchangePartition { .. } => {
+            change.tables().into_iter().map(|table| Some(QualifiedName::of(table))).collect()
+        }
+        SchemaChange::RecoverTable(_) => vec![None],
+        _ => Vec::new(),
+    });
+    names.map(|name| (event.commit_ts(), name))
 }
 
 /// The latest moves.
@@ -53,19 +56,22 @@ impl TableMoves {
     /// moves do not count: the stream replays them, and the flag then follows its rows.
     pub(crate) fn may_affect(&self, doubt: &Doubt, position: CommitTs) -> bool {
         let is_passed = |commit_ts| doubt.since < commit_ts && commit_ts <= position;
+        let mut passed = self.recent.iter().filter(|(commit_ts, _)| is_passed(*commit_ts));
         is_passed(self.forgotten_through.min(position))
-            || self.recent.iter().any(|(at, name)| is_passed(*at) && name.is_affected_by(doubt))
+            || passed.any(|(_, name)| name.as_ref().is_none_or(|name| name.is_affected_by(doubt)))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use binlog_types::DoubtCause;
+    use binlog_catalog::meta::job_type;
+    use binlog_catalog::{Ddl, TableBuilder, TableRef};
+    use binlog_types::{DoubtCause, JobId, SchemaVersion, StartTs, TableId};
 
     use super::*;
 
     fn moved(commit_ts: usize, table: &str) -> TableMove {
-        (CommitTs::new(commit_ts as u64), QualifiedName::new("d", table))
+        (CommitTs::new(commit_ts as u64), Some(QualifiedName::new("d", table)))
     }
 
     fn affects(moves: &TableMoves, table: &str, since: u64, position: u64) -> bool {
@@ -81,6 +87,28 @@ mod tests {
         assert!(!affects(&moves, "other", 19, 20));
         assert!(!affects(&moves, "staging", 20, 30), "the import came later");
         assert!(!affects(&moves, "staging", 10, 19), "the stream has yet to pass the move");
+    }
+
+    #[test]
+    fn a_flashback_counts_for_every_table() {
+        let table = TableBuilder::new(TableId(1), "new", SchemaVersion(1)).build();
+        let table = TableRef { schema: "d".into(), table: table.into() };
+        let flashback = Ddl {
+            start_ts: StartTs::ZERO,
+            commit_ts: CommitTs::new(20),
+            job_id: JobId(1),
+            job_type: job_type::RECOVER_TABLE,
+            schema: "d".into(),
+            schema_version: SchemaVersion(1),
+            query: "FLASHBACK TABLE old TO new".to_owned(),
+            user_query: String::new(),
+            zone: None,
+            changes: vec![SchemaChange::RecoverTable(table)],
+            early_index_drop: false,
+        };
+        let mut moves = TableMoves::default();
+        moves.add(moves_of(&Event::Ddl(flashback)).collect());
+        assert!(affects(&moves, "old", 19, 20) && !affects(&moves, "old", 20, 30));
     }
 
     #[test]
