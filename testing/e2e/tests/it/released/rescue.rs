@@ -190,6 +190,11 @@ fn the_printed_commands_finish_what_is_open_and_repeat_nothing() -> Result<()> {
         let undone = incidents.iter().filter(|incident| incident["undone"] == "yes");
         assert_eq!(incidents.len(), TABLES.len(), "{list:#}");
         assert_eq!(Vec::from_iter(undone.map(|one| &one["tables"][0])), ["shop.finished"]);
+        for (table, fate) in [("shop.finished", "has run"), ("shop.reversed", "was taken back")] {
+            let incident = incidents.iter().find(|incident| incident["tables"][0] == table);
+            let last = incident.and_then(|incident| incident["history"].as_array()?.last());
+            assert_eq!(last, Some(&format!("a rescue of it {fate}").into()), "{list:#}");
+        }
 
         assert_eq!([site.balance("killed"), site.balance("reversed")], ["100 0", "0 NULL"]);
         for table in ["killed", "reversed"] {
