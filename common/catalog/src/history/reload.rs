@@ -15,7 +15,7 @@ use bytes::Bytes;
 use super::compare::SameContent as _;
 use super::ttl::{TtlRule, has_ttl};
 use crate::meta::marker::SchemaMarker;
-use crate::meta::{JobStep, cascading_keys, has_no_running_ddl, partition_ids};
+use crate::meta::{JobStep, cascading_keys, has_no_running_ddl, parse_database, partition_ids};
 use crate::packed::{PackedTable, unpack_json};
 use crate::{Table, same_object};
 
@@ -90,6 +90,11 @@ impl Reload<'_> {
         let taken: HashSet<_> = of_version.clone().map(key).collect();
         let mut objects = self.differences(stored);
         objects.retain(|object| !taken.contains(&key(object)) && !is_in_ddl(object));
+        // Consumers assume the `mysql` database if a history never mentions it. With a late first
+        // version, those of earlier releases would take its tables for user tables until then.
+        objects.retain(|object| {
+            !is_system_database(object) || stored.iter().any(|old| key(old) == key(object))
+        });
 
         let unexplained = of_version.filter(|_| cause == ReloadCause::UnknownChange);
         let ids = |kind: ObjectKind| {
@@ -110,6 +115,12 @@ impl Reload<'_> {
 
 fn key(object: &SchemaObject) -> (i32, i64) {
     (object.kind, object.id)
+}
+
+fn is_system_database(object: &SchemaObject) -> bool {
+    key(object) == (ObjectKind::Database as i32, 1)
+        && parse_database(&unpack_json(&object.json), SchemaVersion(0))
+            .is_ok_and(|database| database.name == "mysql")
 }
 
 /// Compares only the fields that consumers use, because the copies of a table in a job and in TiKV

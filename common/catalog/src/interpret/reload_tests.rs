@@ -124,7 +124,9 @@ fn system_tables_keep_their_database_before_the_reload_that_stores_it() {
         vec![database(), SchemaObject { parent_id: 1, ..object(&table(10, "user", 2)) }];
     let objects = [&stored[..], &[mysql]].concat();
     let reload = Reload { objects: &objects, version: SchemaVersion(5), visible_at: Ts::new(50) };
-    stored.extend(reload.corrections(&stored, &[], ReloadCause::Start));
+    assert_eq!(reload.corrections(&stored, &[], ReloadCause::Start), []);
+    // An earlier pump may have stored it all the same.
+    stored.extend(reload.differences(&stored));
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(3)));
     interpreter.add_schema_objects(stored, SchemaVersion(5)).unwrap();
     let insert = insert_row(&table(10, "user", 2), 0, &row(1, "a")).unwrap();
