@@ -31,7 +31,7 @@ pub(crate) struct Options {
     )]
     pub(crate) benchmarks: Vec<String>,
     /// Number of transactions. Concurrent writers round it up to a multiple of --threads.
-    #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 200_000)]
     pub(crate) num: u64,
     /// Write for this long, instead of --num transactions: 30 (seconds), 5m.
     #[arg(long, value_parser = duration)]
@@ -182,6 +182,5 @@ mod tests {
         assert_eq!(options.duration, Some(Duration::from_secs(90)));
         assert_eq!(duration("90"), Ok(Duration::from_secs(90)));
         assert_eq!(options.benchmarks, ["gc", "tail"]);
-        assert!(Options::try_parse_from(["binlog-bench", "--num=0"]).is_err());
     }
 }
