@@ -4,6 +4,7 @@ use std::fmt;
 
 use binlog_anomaly::{Accident, Detector, Undone};
 use binlog_catalog::{Event, Row, Table, TableFilter};
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_range::{CheckedRange, RowKey, Selection};
 use binlog_runner::Context;
@@ -78,7 +79,8 @@ pub(crate) fn write(f: &mut fmt::Formatter<'_>, accidents: &[Accident]) -> fmt::
 pub(super) fn describe(accident: &Accident) -> String {
     let Accident { kind, table, rows, undone, .. } = accident;
     let what = kind.name().replace('_', " ").to_uppercase();
-    let rows = if kind.can_be_undone() { format!(" of {rows} rows") } else { String::new() };
+    let rows =
+        if kind.can_be_undone() { format!(" of {}", counted(*rows, "row")) } else { String::new() };
     format!("{what}{rows} in {table}{}", undone_suffix(*undone))
 }
 
