@@ -1,4 +1,4 @@
-# For a tag such as v0.4.0: tests the commit, builds and tests the packages, and attaches them to a draft release. A person publishes it.
+# For a tag such as v0.5.0: tests the commit, builds and tests the packages, and attaches them to a draft release. A person publishes it.
 name: release
 
 on:

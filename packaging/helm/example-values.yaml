@@ -1,4 +1,4 @@
-image: registry.example.com/tidb-binlog:0.4.0
+image: registry.example.com/tidb-binlog:0.5.0
 drainers:
   replica:
     configSecret: replica-settings
