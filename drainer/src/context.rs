@@ -255,7 +255,7 @@ impl Context {
             self.busy_since.lock().map(|since| self.clock.monotonic().saturating_sub(since));
         if let Some(time) = busy_for.filter(|time| *time >= BUSY_AFTER) {
             return format!(
-                "the destination: it has had work for {} s without a pause",
+                "the downstream: it has had work for {} s without a pause",
                 time.as_secs()
             );
         }

@@ -47,15 +47,15 @@ pub enum Error {
     /// The name lease expired while the registry was unreachable, and another process has taken
     /// this drainer's name.
     #[error(
-        "another process has taken this drainer's name, and may write to the same destination: {0}"
+        "another process has taken this drainer's name, and may write to the same downstream: {0}"
     )]
     NameTaken(binlog_cluster::Error),
     /// The downstream cannot be opened.
-    #[error("cannot open the destination: {0}")]
+    #[error("cannot open the downstream: {0}")]
     DestinationUnavailable(binlog_sink::Error),
     /// The registry has a position for this drainer, but the downstream has no checkpoint.
     #[error(
-        "the destination has no checkpoint, but this drainer has replicated up to commit_ts \
+        "the downstream has no checkpoint, but this drainer has replicated up to commit_ts \
          {position}. A start at the present would skip binlogs. Check that this is the right \
          destination. Then set -initial-commit-ts to the commit_ts up to which it has the data. To \
          start at the present on purpose, first run `binlogctl update-drainer -node-id ID -state \
@@ -104,7 +104,7 @@ pub enum Error {
     /// PD was unreachable at startup, and the relay log has brought the downstream to a consistent
     /// state.
     #[error(
-        "the source cluster is gone. The destination is consistent: it equals the source at \
+        "the upstream cluster is gone. The downstream is consistent: it equals the upstream at \
          commit_ts {commit_ts} ({})",
         utc(commit_ts.ts())
     )]
@@ -113,7 +113,7 @@ pub enum Error {
         commit_ts: CommitTs,
     },
     /// PD was unreachable at startup, and recovery from the relay log failed.
-    #[error("the source cluster is gone, and the destination may be inconsistent: {0}")]
+    #[error("the upstream cluster is gone, and the downstream may be inconsistent: {0}")]
     NotRecovered(Box<Error>),
     /// A bug: the metrics could not be created.
     #[error("cannot create the metrics: {0}")]
@@ -186,7 +186,7 @@ fn advice(error: &binlog_sink::Error) -> &'static str {
         return "";
     }
     if error.exceeds_table_limit() {
-        return ". The table exceeds a limit of the destination. Give it a definition that fits \
+        return ". The table exceeds a limit of the downstream. Give it a definition that fits \
                 there and skip a refused DDL (binlogctl skip), or add the table to ignore-table";
     }
     ". With -source and -repair, the drainer quarantines a table whose change is rejected and \

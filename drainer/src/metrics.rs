@@ -94,7 +94,7 @@ impl Metrics {
         .buckets(exponential_buckets(0.001, 2.0, 22)?);
         let apply_options = HistogramOpts::from(opts(
             "execute_duration_time",
-            "seconds that the destination takes for a batch",
+            "seconds that the downstream takes for a batch",
         ))
         .buckets(exponential_buckets(0.000_05, 2.0, 18)?);
         let histogram_vec = |name: &str, help: &str, label: &str, buckets: Vec<f64>| {
@@ -118,7 +118,7 @@ impl Metrics {
         };
         let queries = histogram_vec(
             "query_duration_time",
-            "seconds of a statement that writes rows to the destination",
+            "seconds of a statement that writes rows to the downstream",
             "type",
             time_buckets,
         )?;
@@ -166,7 +166,7 @@ impl Metrics {
                 not_applied: IntCounterVec::new(
                     opts(
                         "left_out_total",
-                        "changes not applied, because the destination does not have what they \
+                        "changes not applied, because the downstream does not have what they \
                          change",
                     ),
                     &["type"],

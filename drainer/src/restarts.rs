@@ -47,7 +47,7 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
                 if matches!(source, binlog_sink::Error::Interrupted { .. }) {
                     tracing::warn!(error = %source, "beginning the transaction again");
                 } else {
-                    tracing::warn!(error = %source, "the destination may have lost changes, for \
+                    tracing::warn!(error = %source, "the downstream may have lost changes, for \
                         example after a failover; starting again from the checkpoint that it has");
                 }
             }

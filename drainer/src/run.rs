@@ -318,7 +318,7 @@ impl Drainer {
         self.tasks.join(FETCH, Duration::MAX).await;
         if !self.tasks.join(APPLY, STOP_SUBMIT_TIMEOUT + APPLY_GRACE).await {
             tracing::warn!(
-                "stopping before the destination has applied all fetched binlogs; the next start \
+                "stopping before the downstream has applied all fetched binlogs; the next start \
                  continues from the checkpoint"
             );
         }
@@ -392,8 +392,8 @@ async fn listen(addr: &HostPort) -> Result<(TcpListener, SocketAddr), Error> {
 
 /// Recovers the downstream from the relay log. Returns the reason why the drainer exits.
 async fn recover(settings: &Settings) -> Error {
-    tracing::warn!(pd_urls = ?settings.pd_urls, waited = ?SOURCE_TIMEOUT, "the source cluster is \
-        gone: PD does not answer. Bringing the destination to a consistent point from the relay \
+    tracing::warn!(pd_urls = ?settings.pd_urls, waited = ?SOURCE_TIMEOUT, "the upstream cluster is \
+        gone: PD does not answer. Bringing the downstream to a consistent point from the relay \
         log");
     let (Output::Database(destination), Some(relay)) = (&settings.destination, &settings.relay)
     else {

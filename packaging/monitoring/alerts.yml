@@ -116,7 +116,7 @@ groups:
           description: >-
             Drainers stop at the gap, and a restore across it is incomplete. http://PUMP/ shows its interval and its
             reason. Take a full backup now. Then start the drainers with the -accept-gap that their error names. A
-            drainer with -source repairs its destination itself; repair the others first. A pump that has replaced one
+            drainer with -source repairs its downstream itself; repair the others first. A pump that has replaced one
             of the Go implementation always has a gap. `binlogctl doctor` says whether a drainer needs those binlogs.
 
       # Pumps that capture the same table report the same accident. With binlogs, each has a part of a loop.

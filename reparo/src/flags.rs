@@ -233,7 +233,7 @@ binlog_cli::settings! {
             backup_max_row: String = text("SIZE").default("256MiB"),
             /// Exit with code 0 even if tables are suspect (IN DOUBT). The summary lists them.
             allow_doubts: bool = switch(),
-            /// Start where the last restore into this destination ended.
+            /// Start where the last restore into this downstream ended.
             continue_last as "continue": bool = switch(),
             /// Stop before the next DDL. Add -continue to the same command to apply that DDL and
             /// stop before the one after it.
@@ -244,7 +244,7 @@ binlog_cli::settings! {
             /// tables as they were at -before, without a backup: to -into, or with -rename into
             /// another database there. `activity` and the console look up who ran a statement in
             /// its slow log, and include it in the commands that they print. The password is in
-            /// $Reparo_LIVE_DB_PASSWORD; default: that of the destination.
+            /// $Reparo_LIVE_DB_PASSWORD; default: that of the downstream.
             live: String = text("DATABASE"),
             /// Replay every row change into the database. By default, reparo writes only each row's
             /// final state, which is faster.

@@ -400,7 +400,7 @@ async fn shutdown() {
         Ok(name) => tracing::info!(target: FILE_ONLY, signal = name, "got signal to exit."),
         Err(error) => {
             tracing::warn!(%error, "cannot listen for signals; Ctrl-C may end reparo before it has \
-                closed the destination");
+                closed the downstream");
             std::future::pending::<()>().await;
         }
     }

@@ -60,7 +60,7 @@ pub enum Error {
     /// [`Stop`](crate::UnknownDdlPolicy::Stop).
     #[error(
         "record with commit_ts {commit_ts}: DDL job {job} has the unknown kind {kind}, so it may \
-         change rows without a binlog: {query}. Run it in the destination yourself and set \
+         change rows without a binlog: {query}. Run it in the downstream yourself and set \
          unknown-ddl = \"skip\", or set unknown-ddl = \"store\" to apply its schema change"
     )]
     UnknownDdl {

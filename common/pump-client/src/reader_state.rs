@@ -59,7 +59,7 @@ pub(crate) fn check_accepted(
         Ok(true) => {
             if state.warns_of_gaps() {
                 tracing::warn!(%gap, "continuing without missing binlogs, because this gap was \
-                    accepted: the destination may be missing their changes");
+                    accepted: the downstream may be missing their changes");
             }
             Ok(())
         }

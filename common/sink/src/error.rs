@@ -69,7 +69,7 @@ pub enum Error {
     /// The upstream changed a row of a keyless table, and the downstream does not have that row.
     #[error(
         "{location}: cannot {action} a row of a table without a key: found {found} copies of it, \
-         expected {expected}. The destination differs from the source. Compare the table, and copy \
+         expected {expected}. The downstream differs from the upstream. Compare the table, and copy \
          it again if rows are missing. Another cause is a TIMESTAMP in the hour that repeats in \
          autumn, for which TiDB's binlog has a wrong old value. With -source, the drainer repairs \
          such a table by itself, and pumps that capture have the right value; statement: \
@@ -116,7 +116,7 @@ pub enum Error {
     /// A value does not fit the new type of its column.
     #[error(
         "{location}: {source}: the value does not fit the column's new type, so it differs from \
-         the source's. Correct it in the destination, then start again"
+         the upstream's. Correct it in the downstream, then start again"
     )]
     ValueDoesNotFit {
         /// Table and event.
@@ -159,7 +159,7 @@ pub enum Error {
     },
     /// A transaction that must be applied atomically exceeds a size limit of the server.
     #[error(
-        "{source}. The transaction is too large for the destination, which has rolled it back. \
+        "{source}. The transaction is too large for the downstream, which has rolled it back. \
          Raise {setting} there, or start without -c 1 to apply it in parts"
     )]
     TransactionTooLarge {
@@ -192,7 +192,7 @@ pub enum Error {
     /// The list of suspect tables cannot be read or saved.
     #[error(
         "cannot use the list of the tables in doubt in {place}: {why}. Without the list, every \
-         table counts as equal to the source"
+         table counts as equal to the upstream"
     )]
     Doubts {
         /// The file or table.

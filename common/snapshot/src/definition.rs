@@ -65,7 +65,7 @@ pub fn make_executable(create_table: &mut String) -> Vec<String> {
 
 /// The note that tells the user about a foreign key removed by [`make_executable`].
 pub fn dead_foreign_key_note(table: &str, key: &str) -> String {
-    format!("{table}: the foreign key {key} is left out, because the source did not enforce it")
+    format!("{table}: the foreign key {key} is left out, because the upstream did not enforce it")
 }
 
 /// Returns the table option `AUTO_INCREMENT` from the output of SHOW CREATE TABLE.

@@ -70,7 +70,7 @@ pub enum Error {
     #[error("cannot understand the progress of the load: {row}")]
     OwnTableUnreadable { row: String },
     /// The name of a copy is taken.
-    #[error("the destination already has the table {table}")]
+    #[error("the downstream already has the table {table}")]
     CopyExists { table: String },
     /// The downstream rejects the definition of a copy.
     #[error("cannot create the copy: {why}; statement: {statement}")]
@@ -91,7 +91,7 @@ pub enum Error {
     /// member.
     #[error(
         "SQLite cannot tell the value 0 from the member '' in the column `{column}` of {table}, \
-         and a unique key refuses a row. Use only one of these values in the source, or leave the \
+         and a unique key refuses a row. Use only one of these values in the upstream, or leave the \
          table out"
     )]
     EmptyMember { table: String, column: String },

@@ -76,7 +76,7 @@ impl Connection {
             tracing::warn!(
                 values = warnings.len(),
                 statement = shorten_sql(sql),
-                "the destination cannot store a value unchanged: {}",
+                "the downstream cannot store a value unchanged: {}",
                 server_message_without_values(&first.message)
             );
         }

@@ -128,8 +128,8 @@ impl ServerInstance {
 /// The server may have lost acknowledged rows.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the destination may have lost acknowledged rows: {0}. The next start continues from the \
-     checkpoint that the destination has now"
+    "the downstream may have lost acknowledged rows: {0}. The next start continues from the \
+     checkpoint that the downstream has now"
 )]
 pub struct LostCommits(String);
 

@@ -34,7 +34,7 @@ pub struct Writer {
 /// A later sink has taken over.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "another process has taken over the destination: it uses the same checkpoint ({0}). Stop one \
+    "another process has taken over the downstream: it uses the same checkpoint ({0}). Stop one \
      of them, or give each its own checkpoint schema"
 )]
 struct TakenOver(String);

@@ -53,13 +53,13 @@ impl Report {
             if let Some(port) = &drainer.mysql_port {
                 gauges.add_mysql_port(port)?;
             }
-            let help = "The tables of the destination that may differ from the source. GET /status \
+            let help = "The tables of the downstream that may differ from the upstream. GET /status \
                         names them.";
             let tables: BTreeSet<String> = drainer.doubts.iter().map(Doubt::name).collect();
             let family =
                 gauges.register("binlog_drainer_tables_in_doubt", help, &["kind", "node_id"])?;
             family.with_label_values(&["drainer", self.id.as_str()]).set(tables.len() as f64);
-            let help = "When the table was last found equal to the source. 0: a comparison has \
+            let help = "When the table was last found equal to the upstream. 0: a comparison has \
                         ended, but not with that.";
             let family = gauges.register(
                 "binlog_drainer_table_equal_timestamp_seconds",

@@ -194,7 +194,7 @@ impl<'a> Applier<'a> {
                 if is_file || was_listed || policy == ExtraUniqueKeys::Relax {
                     tracing::warn!(
                         table, key, %commit_ts,
-                        "the source does not enforce this unique key; the destination stops \
+                        "the upstream does not enforce this unique key; the downstream stops \
                          enforcing it, too"
                     );
                     // The table may become keyless, so its earlier rows must not be applied again.

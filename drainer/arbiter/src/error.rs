@@ -14,15 +14,15 @@ pub(crate) enum Error {
     System { action: String, source: io::Error },
     #[error("cannot create the metrics: {0}")]
     Metrics(#[from] prometheus::Error),
-    #[error("cannot open the destination: {0}")]
+    #[error("cannot open the downstream: {0}")]
     DestinationUnavailable(binlog_sink::Error),
-    #[error("another arbiter applies the topic {topic} to this destination; stop one of them")]
+    #[error("another arbiter applies the topic {topic} to this downstream; stop one of them")]
     Locked { topic: String },
     #[error("cannot read the topic {topic}: {source}")]
     Topic { topic: String, source: ReadError },
     #[error(
         "the topic has a gap: Kafka has deleted messages that may have had a commit_ts in {0}. \
-         Copy the tables from the source again, or continue without these messages: -up.accept-gap \
+         Copy the tables from the upstream again, or continue without these messages: -up.accept-gap \
          {after}-{through}", after = .0.after, through = .0.through
     )]
     Gap(Range),
@@ -33,11 +33,11 @@ pub(crate) enum Error {
     Undecodable { offset: i64, why: String },
     #[error("cannot apply the messages after commit_ts {after}: {source}")]
     ApplyFailed { after: CommitTs, source: binlog_sink::Error },
-    #[error("{0}. Repair the destination, or skip the message with -up.skip-commit-ts")]
+    #[error("{0}. Repair the downstream, or skip the message with -up.skip-commit-ts")]
     Mapping(#[from] MapperError),
     #[error(
-        "table {table} has the unique key {key} in the destination, but not in the source at \
-         commit_ts {commit_ts}, so a row could replace others. If the source is dropping the key, \
+        "table {table} has the unique key {key} in the downstream, but not in the upstream at \
+         commit_ts {commit_ts}, so a row could replace others. If the upstream is dropping the key, \
          set -down.extra-unique-keys relax. If you have added it, set keep"
     )]
     ExtraUniqueKey { table: String, key: String, commit_ts: CommitTs },

@@ -15,7 +15,7 @@ pub const PROGRAM: Program = Program {
     main_flags: &[
         ("-up.kafka-addrs ADDRS", "Some of the brokers."),
         ("-up.topic NAME", "The drainer's topic."),
-        ("-config FILE", "Names the destination."),
+        ("-config FILE", "Names the downstream."),
     ],
     examples: &[
         (

@@ -78,7 +78,7 @@ impl Metrics {
             queries: HistogramVec::new(
                 histogram_opts(
                     "query_duration_time",
-                    "seconds of a statement that writes rows to the destination",
+                    "seconds of a statement that writes rows to the downstream",
                     18,
                 )?,
                 &["type"],

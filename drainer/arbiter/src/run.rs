@@ -92,7 +92,7 @@ async fn apply_across_restarts(
             ) if source.may_have_lost_rows() && !stop.is_cancelled() => {
                 tracing::warn!(
                     error = %source,
-                    "the destination may have lost changes; starting again from the checkpoint \
+                    "the downstream may have lost changes; starting again from the checkpoint \
                      that it has"
                 );
             }

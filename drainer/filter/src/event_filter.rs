@@ -86,7 +86,7 @@ impl EventFilterSettings {
         if let Event::Transaction(txn) = &event
             && self.own_channel.is_some_and(|channel| is_marked(txn, channel))
         {
-            tracing::debug!(%commit_ts, "skipped a transaction that came from the destination");
+            tracing::debug!(%commit_ts, "skipped a transaction that came from the downstream");
             return None;
         }
         match filter_event(event, &self.table_filter)? {

@@ -45,7 +45,7 @@ fn choose_advice(
     if let Some(protection) = &policy.protection {
         return advice(
             &protection.to_string(),
-            format!("{copy} replaces its rows with those of the source"),
+            format!("{copy} replaces its rows with those of the upstream"),
         );
     }
     let retry =
@@ -71,7 +71,7 @@ fn choose_advice(
     }
     if state.is_lossy {
         return advice(
-            "the destination has changed values in its last copy",
+            "the downstream has changed values in its last copy",
             format!("Give its columns types that hold them, and then run {copy}"),
         );
     }

@@ -47,7 +47,7 @@ pub(super) async fn create_all(
         match definition(reader, schema, object).await {
             Err(Failure::Permanent(why)) if object.table.kind == TableKind::View => {
                 tracing::warn!(view = %QualifiedName::of(object), why, "left out a view that does not work \
-                    in the source")
+                    in the upstream")
             }
             text => creator.create(reader, routes, object, text?).await?,
         }

@@ -78,7 +78,7 @@ pub(super) async fn add(
 
 /// Keeps repairs, and an older request, away from the rows that a new table has in the destination.
 fn protect(access: &Access, name: &QualifiedName, checkpoint: CommitTs) {
-    let reason = "it had rows in the destination before it was replicated";
+    let reason = "it had rows in the downstream before it was replicated";
     access.add_doubt(name, checkpoint, DoubtCause::Differs, reason);
     forget_results(access, name);
     access.context.tables.with(name, |state| {

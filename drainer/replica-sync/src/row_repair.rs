@@ -126,7 +126,7 @@ impl RowRepair {
         if self.refused_rows == MAX_REFUSED_ROWS {
             tracing::warn!(
                 table = %self.name,
-                "the destination has refused {MAX_REFUSED_ROWS} rows. From here on, a batch with \
+                "the downstream has refused {MAX_REFUSED_ROWS} rows. From here on, a batch with \
                  a refused row stays unrepaired as a whole"
             );
         }
@@ -209,7 +209,7 @@ impl RowRepair {
         grants.require(&ROW_PRIVILEGES, own_schema, None);
         grants.require(&["CREATE", "DROP"], own_schema, None);
         let missing = grants.missing().join(" ");
-        let advice = format!("a repair needs more privileges. Run in the destination: {missing}");
+        let advice = format!("a repair needs more privileges. Run in the downstream: {missing}");
         Ok((!missing.is_empty()).then_some(advice))
     }
 }

@@ -116,7 +116,7 @@ pub(crate) async fn doubt_older_checkpoint(
             last_position = entry.max_commit_ts,
             "the last run had a newer checkpoint in another place. If it wrote to the same tables, \
              they get the changes in between twice, and tables without a key get duplicate rows. \
-             Compare them with the source"
+             Compare them with the upstream"
         );
         // The last run may have advanced further than its entry shows, so use the current time. An
         // earlier consistency check would miss the duplicates that are yet to be written.

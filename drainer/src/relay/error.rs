@@ -77,7 +77,7 @@ pub enum RelayError {
     /// A drainer without this log has modified the downstream since the log ended.
     #[error(
         "the relay log ends with a clean stop at {checkpoint}, but a drainer without this log has \
-         run since, and was killed. Only the source can repair the destination"
+         run since, and was killed. Only the upstream can repair the downstream"
     )]
     Bypassed {
         /// The downstream's checkpoint.
@@ -96,7 +96,7 @@ pub enum RelayError {
         commit_ts: CommitTs,
     },
     /// A record written by a Go drainer does not match the downstream's schema.
-    #[error("{0}. Repair the destination, or add the commit_ts to ignore-txn-commit-ts")]
+    #[error("{0}. Repair the downstream, or add the commit_ts to ignore-txn-commit-ts")]
     Mapping(#[from] binlog_sink::MapperError),
 }
 

@@ -49,7 +49,7 @@ pub(crate) async fn recover(
     let checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
     let position = checkpoint.map(|checkpoint| checkpoint.commit_ts).or(settings.initial_commit_ts);
     let position = position.ok_or_else(|| {
-        RelayError::NoCheckpoint(format!("cluster {cluster} has no checkpoint in the destination"))
+        RelayError::NoCheckpoint(format!("cluster {cluster} has no checkpoint in the downstream"))
     })?;
     let dir = dir.to_owned();
     let (reader, end) = match run_blocking(move || open_reader(&dir, coverage, position)).await {

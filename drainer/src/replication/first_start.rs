@@ -46,13 +46,13 @@ pub(crate) async fn continue_restore(
         Err(why) => {
             tracing::warn!(
                 restore = identity,
-                "starting at the present, and not where the restore into the destination has \
+                "starting at the present, and not where the restore into the downstream has \
                  ended: {why}. The changes in between will be missing"
             );
             return Ok(None);
         }
     };
-    tracing::info!(%through, "starting where the restore into the destination has ended");
+    tracing::info!(%through, "starting where the restore into the downstream has ended");
     let checkpoint =
         Checkpoint { commit_ts: through, schema_version: SchemaVersion(0), consistent: true };
     let take_over = async {

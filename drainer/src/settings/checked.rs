@@ -323,7 +323,7 @@ fn checkpoint_table(syncer: &Syncer) -> &str {
             tracing::warn!(
                 table,
                 "syncer.to.checkpoint.table is ignored without syncer.to.checkpoint.type. If \
-                 another drainer writes to this destination, both use one checkpoint: give each \
+                 another drainer writes to this downstream, both use one checkpoint: give each \
                  its own syncer.to.checkpoint.schema"
             );
             DEFAULT_CHECKPOINT_TABLE

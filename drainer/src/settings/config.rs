@@ -198,7 +198,7 @@ binlog_cli::settings! {
             recycle_bin: String = in_file("DURATION"),
         }
         ROUTES => {
-            /// Other names in the destination.
+            /// Other names in the downstream.
             route: Vec<Route> = listed(),
         }
         LOOPBACK => {

@@ -208,7 +208,7 @@ pub(crate) fn parse_checkpoint(
         other => {
             return refuse(format!(
                 "unknown checkpoint type {other:?}; use mysql or tidb, or remove it to save the \
-                 checkpoint in the destination"
+                 checkpoint in the downstream"
             ));
         }
     }

@@ -70,7 +70,7 @@ impl BinlogSettings {
             ),
             (
                 config.copy || config.repair || !config.compare_every.is_empty(),
-                "-copy, -compare-every and -repair need a database as the destination",
+                "-copy, -compare-every and -repair need a database as the downstream",
             ),
         ];
         if let Some((_, text)) = problems.iter().find(|(applies, _)| *applies) {

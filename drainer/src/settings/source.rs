@@ -53,7 +53,7 @@ pub(crate) fn parse(
         (config.copy_anew && !config.copy, "-copy-anew restarts the initial load: add -copy"),
         (
             matches!(syncer.db_type.as_str(), "file" | "pb" | "kafka"),
-            "-source needs a database as the destination",
+            "-source needs a database as the downstream",
         ),
         (
             !config.cluster_dir.is_empty(),

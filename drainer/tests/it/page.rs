@@ -40,7 +40,7 @@ async fn the_page_says_whether_the_destination_or_a_pump_stops_the_drainer() {
             .await
             .unwrap();
     other_writer.execute("BEGIN IMMEDIATE").await.unwrap();
-    page_with(&drainer.addr, "the destination: it has had work for").await;
+    page_with(&drainer.addr, "the downstream: it has had work for").await;
     other_writer.close().await.unwrap();
 
     pump.run_until(async {}).await.unwrap();

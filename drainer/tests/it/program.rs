@@ -42,7 +42,7 @@ fn exit_codes_tell_syntax_from_settings_and_failures() {
         (&["-c", "0", "-dest-db-type", "sqlite", "-dest-path", "x"], "worker-count"),
         (
             &["-dest-db-type", "sqlite", "-dest-path", "/no/such/folder/x.db"],
-            "cannot open the destination",
+            "cannot open the downstream",
         ),
     ] {
         let output = drainer(&[&base[..], args].concat());

@@ -97,7 +97,7 @@ async fn without_ddl_rows_go_into_the_tables_that_are_there() {
         reaches(&site, workload.snapshot().await.unwrap().ts).await;
         let untouched =
             server.sql("SELECT COUNT(*) FROM bank.accounts WHERE note = 'old'").unwrap();
-        assert_eq!(untouched.trim(), "0", "the new column gets the source's values");
+        assert_eq!(untouched.trim(), "0", "the new column gets the upstream's values");
         drainer.stop().await;
         pump.run_until(async {}).await.unwrap();
     }

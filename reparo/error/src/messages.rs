@@ -17,7 +17,7 @@ impl fmt::Display for Error {
             ),
             Error::SourceCluster { databases } => write!(
                 f,
-                "the destination is the cluster that the binlogs come from: a restore would \
+                "the downstream is the cluster that the binlogs come from: a restore would \
                  replace live rows with old ones in {databases}. Restore into new databases \
                  (-rename shop:shop_restored), or undo only the mistake (`reparo undo`). In this \
                  cluster, reparo restores only tables that were dropped after the stop, and that \
@@ -33,14 +33,14 @@ impl fmt::Display for Error {
             Error::InPlace(error) => fmt::Display::fmt(error, f),
             Error::NewNameTaken { table } => write!(
                 f,
-                "the destination already has the table {table}. Choose another new name with \
+                "the downstream already has the table {table}. Choose another new name with \
                  -rename, or drop that database first. -overwrite-live restores into it"
             ),
             Error::LiveDestination { rows } => write!(
                 f,
-                "the destination is in use: somebody has changed its rows, or the range is \
+                "the downstream is in use: somebody has changed its rows, or the range is \
                  already restored there. A restore would overwrite or duplicate rows: {rows}. \
-                 Restore into new databases (-rename shop:shop_restored) or another destination, \
+                 Restore into new databases (-rename shop:shop_restored) or another downstream, \
                  undo only the mistake (`reparo undo`), or overwrite the rows (-overwrite-live)"
             ),
             Error::RestoreOnlyFlag(flag) => write!(f, "{flag} works only for a restore"),
@@ -50,7 +50,7 @@ impl fmt::Display for Error {
                  panic message"
             ),
             Error::Sink { position, .. } => {
-                write!(f, "the destination failed at position {position}")
+                write!(f, "the downstream failed at position {position}")
             }
             Error::Output { path, .. } => write!(f, "cannot write to {path}"),
             Error::Parquet(error) => fmt::Display::fmt(error, f),
@@ -71,23 +71,23 @@ impl fmt::Display for Error {
             }
             Error::RestoreTable { .. } => write!(
                 f,
-                "cannot read or save the state of the restore in the destination (schema \
+                "cannot read or save the state of the restore in the downstream (schema \
                  tidb_binlog_reparo)"
             ),
             Error::RestoreTableUnreadable { row } => write!(
                 f,
-                "cannot understand the state of the last restore in the destination (table \
+                "cannot understand the state of the last restore in the downstream (table \
                  tidb_binlog_reparo.restore): {row}. Add -restart to start over. This duplicates \
                  rows of keyless tables that are already restored"
             ),
             Error::RestoreInProgress => write!(
                 f,
-                "another reparo is changing this destination (it holds the lock \
+                "another reparo is changing this downstream (it holds the lock \
                  tidb_binlog_reparo). Wait until it ends"
             ),
             Error::OtherRestore { interrupted, requested } => write!(
                 f,
-                "another restore into this destination was interrupted: {interrupted}. This \
+                "another restore into this downstream was interrupted: {interrupted}. This \
                  restore is: {requested}. To finish the other one, run its command again (if it \
                  has a time without a date, add the date of that day). To leave it incomplete and \
                  start this one, add -restart"
@@ -99,13 +99,13 @@ impl fmt::Display for Error {
             ),
             Error::UnknownStart { interrupted } => write!(
                 f,
-                "the last restore into this destination was interrupted, and an earlier version \
+                "the last restore into this downstream was interrupted, and an earlier version \
                  of reparo did not save its start: {interrupted}. To finish it, run its command \
                  again, with its start instead of -continue"
             ),
             Error::MissingTable { table, commit_ts } => write!(
                 f,
-                "table {table} does not exist in the destination, but the range changes it at \
+                "table {table} does not exist in the downstream, but the range changes it at \
                  commit_ts {commit_ts}, and the binlogs do not have its earlier rows. Add \
                  -full-backup with a backup that has the table, or copy it from the running TiDB \
                  with -live URL and -table. To restore without it, select the other tables with \
@@ -113,19 +113,19 @@ impl fmt::Display for Error {
             ),
             Error::MissingDatabase { database } => write!(
                 f,
-                "database {database} does not exist in the destination, but the range creates a \
+                "database {database} does not exist in the downstream, but the range creates a \
                  table in it. Create the database, or add -full-backup"
             ),
             Error::MissingColumns { table, columns, commit_ts } => write!(
                 f,
-                "table {table} in the destination is missing columns that a row has at commit_ts \
+                "table {table} in the downstream is missing columns that a row has at commit_ts \
                  {commit_ts}: {}. Add them, and run the command again. Or start the range where \
-                 the table has the same columns as in the destination",
+                 the table has the same columns as in the downstream",
                 columns.join(", ")
             ),
             Error::DdlFailed { commit_ts, statement, why } => write!(
                 f,
-                "cannot execute the DDL at commit_ts {commit_ts} in the destination: {why}. \
+                "cannot execute the DDL at commit_ts {commit_ts} in the downstream: {why}. \
                  Execute an equivalent statement by hand, then restore the rest with -restart \
                  -after-tso={commit_ts}; statement: {statement}"
             ),
@@ -144,20 +144,20 @@ impl fmt::Display for Error {
                 "{backup}: the table {table} has TIMESTAMPs, but the backup does not say in which \
                  time zone, as Dumpling never does. Add -backup-time-zone with the zone of the \
                  TiDB that was dumped (SELECT @@time_zone, @@system_time_zone), as an offset such \
-                 as +08:00, or as a name that the destination knows",
+                 as +08:00, or as a name that the downstream knows",
                 backup = backup.display()
             ),
             Error::NotLoaded { why } => write!(
                 f,
-                "cannot load the full backup: {why}. Reparo loads it only if the destination has \
-                 none of its tables, and overwrites nothing. Drop them or use another destination \
+                "cannot load the full backup: {why}. Reparo loads it only if the downstream has \
+                 none of its tables, and overwrites nothing. Drop them or use another downstream \
                  (-rename shop:shop_restored), or add -loaded if you have loaded the backup \
                  yourself"
             ),
             Error::CannotLoad { why } => write!(f, "cannot load the full backup: {why}"),
             Error::OtherLoad { interrupted, requested } => write!(
                 f,
-                "loading a backup into this destination was interrupted: {interrupted}. This \
+                "loading a backup into this downstream was interrupted: {interrupted}. This \
                  command has another one{}{requested}. To finish the interrupted load, run its \
                  command again, without -restart. To give it up, drop the databases that it has \
                  created, and run this command with -restart",
@@ -165,12 +165,12 @@ impl fmt::Display for Error {
             ),
             Error::NeedsBr { command } => write!(
                 f,
-                "the destination does not have the full backup yet. Only BR can load it. Run this \
+                "the downstream does not have the full backup yet. Only BR can load it. Run this \
                  command first, and then the same reparo command again:\n  {command}"
             ),
             Error::NotCreated { object, why, statement } => write!(
                 f,
-                "cannot create {object} of the full backup in the destination: {why}. Create it \
+                "cannot create {object} of the full backup in the downstream: {why}. Create it \
                  by hand, and run the command again; statement: {statement}"
             ),
             Error::LoadFailed { object, .. } => write!(
@@ -205,11 +205,11 @@ impl fmt::Display for Error {
             ),
             Error::CopyExists { table } => write!(
                 f,
-                "the destination already has the table {table}. Choose another database with \
+                "the downstream already has the table {table}. Choose another database with \
                  -rename OLD:NEW, or drop or rename that table first"
             ),
             Error::CopyNotCreated { statement, why } => {
-                write!(f, "the destination cannot create the copy: {why}; statement: {statement}")
+                write!(f, "the downstream cannot create the copy: {why}; statement: {statement}")
             }
             Error::CopyFailed { .. } => write!(
                 f,
@@ -226,7 +226,7 @@ impl fmt::Display for Error {
             Error::WrongRowCount { why } => write!(
                 f,
                 "the full backup is not loaded correctly: {why}. Drop its databases in the \
-                 destination, and run the command again with -restart"
+                 downstream, and run the command again with -restart"
             ),
             Error::CopyIncomplete { table, expected, found } => write!(
                 f,

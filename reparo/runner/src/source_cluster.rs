@@ -39,7 +39,7 @@ async fn first_column(session: &mut Session, sql: &str) -> Vec<String> {
     match session.fetch_texts(sql).await {
         Ok(rows) => rows.into_iter().filter_map(|row| row.into_iter().next().flatten()).collect(),
         Err(error) => {
-            tracing::debug!(%error, "the destination does not say which cluster it is");
+            tracing::debug!(%error, "the downstream does not say which cluster it is");
             Vec::new()
         }
     }

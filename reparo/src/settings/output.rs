@@ -21,7 +21,7 @@ pub(super) type Env<'a> = &'a dyn Fn(&str) -> Option<String>;
 /// The environment variable with the password of `[dest-db]`.
 const PASSWORD_VARIABLE: &str = "Reparo_DEST_DB_PASSWORD";
 
-/// The environment variable with the password for `-live`. Without it, the destination's password
+/// The environment variable with the password for `-live`. Without it, the downstream's password
 /// applies.
 const LIVE_PASSWORD_VARIABLE: &str = "Reparo_LIVE_DB_PASSWORD";
 
@@ -140,7 +140,7 @@ impl Output {
         !self.path.as_os_str().is_empty()
     }
 
-    /// Returns the destination of a command that writes text or changes a database.
+    /// Returns the downstream of a command that writes text or changes a database.
     pub(super) fn destination(&self, env: Env) -> Result<DestinationSettings, Error> {
         let text = |format| Ok(DestinationSettings::Text { format, path: self.path.clone() });
         let database = |database| Ok(DestinationSettings::Database(Box::new(database)));
@@ -200,7 +200,7 @@ impl Output {
     }
 
     /// Returns the running database of `-live`. Settings that `url` lacks, such as the user or TLS,
-    /// come from the destination.
+    /// come from the downstream.
     pub(super) fn live_server(&self, url: &str, env: Env) -> Result<MySqlDestination, Error> {
         self.servers.live(url, env)
     }

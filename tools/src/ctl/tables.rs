@@ -25,11 +25,11 @@ const NO_RESULT: &str =
 
 /// The error of a comparison that found differences. binlogctl then exits with code 3.
 #[derive(Debug, thiserror::Error)]
-#[error("the destination differs from the source")]
+#[error("the downstream differs from the upstream")]
 pub(crate) struct Differs;
 
 pub(super) async fn copy(registry: &Registry, config: &Config) -> anyhow::Result<()> {
-    ensure!(config.table.contains('.'), "name the table as the source does: -table DB.TABLE");
+    ensure!(config.table.contains('.'), "name the table as the upstream does: -table DB.TABLE");
     let node = find(registry, NodeKind::Drainer, &config.node_id).await?;
     let ordered_at = pd_time(config).await?.into();
     let names = send_order(config, &node, "copy").await?;

@@ -86,5 +86,5 @@ fn reparo_refuses_what_it_cannot_do() {
         "{}",
         text(&output.stderr)
     );
-    assert!(!std::path::Path::new("y.db").exists(), "the destination is not created");
+    assert!(!std::path::Path::new("y.db").exists(), "the downstream is not created");
 }

@@ -106,7 +106,7 @@ impl Backlog {
             std::thread::sleep(Duration::from_millis(100));
             destination.sql("SELECT 1 FROM sb.done").is_ok()
         };
-        drainer.wait_for(PATIENCE, "last table in the destination", is_done)?;
+        drainer.wait_for(PATIENCE, "last table in the downstream", is_done)?;
         let usage = meter.usage()?;
         self.check(&destination)?;
         Ok(usage)

@@ -179,7 +179,7 @@ impl Site {
         probe::create_table(source.cluster.client())?;
         let read = format!("SELECT id FROM {}", probe::TABLE);
         let has_row = |_: &Process| destination.sql(&read).is_ok_and(|rows| !rows.is_empty());
-        drainer.wait_for(probe::MAX_LAG, "first row in the destination", has_row)?;
+        drainer.wait_for(probe::MAX_LAG, "first row in the downstream", has_row)?;
         Ok(Site { drainer, source, destination })
     }
 

@@ -56,7 +56,7 @@ impl Interpreter {
         if job.job_type == job_type::FLASHBACK_CLUSTER && job.done {
             return Err(Error::Schema(format!(
                 "record with commit_ts {commit_ts}: FLASHBACK CLUSTER (job {id}) has restored old \
-                 rows without a binlog; copy the data to the destination again and start after \
+                 rows without a binlog; copy the data to the downstream again and start after \
                  this record"
             )));
         }

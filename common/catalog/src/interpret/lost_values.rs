@@ -41,7 +41,7 @@ impl Interpreter {
         // Anyone can read the reason for a suspect table, so it must not contain row values.
         let reason = format!(
             "an update from before an ALTER has reset {columns} in the source, while the \
-             destination keeps the values (the log has the rows)"
+             downstream keeps the values (the log has the rows)"
         );
         self.add_doubt(doubt_about(table, commit_ts, DoubtCause::DdlUnderWrites, reason));
     }

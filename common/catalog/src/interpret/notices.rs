@@ -80,7 +80,7 @@ impl Interpreter {
                 && !self.selection.includes_name(&after.schema, &after.table.name)
             {
                 let reason = "the source has renamed it to a name that the filter excludes. Drop \
-                              it in the destination, and run `binlogctl trust`";
+                              it in the downstream, and run `binlogctl trust`";
                 // Date the flag just before the DDL, which may give the name to another table.
                 let since = commit_ts.ts().prev().into();
                 let doubt = doubt_about(before, since, DoubtCause::Outdated, reason);

@@ -171,8 +171,7 @@ impl EventStream {
                 let bytes = decoded_batch.memory_bytes;
                 if !self.event_budget.try_reserve(permit, bytes) {
                     *self.status.other_wait.lock() =
-                        "the destination, which has not applied the events in memory yet"
-                            .to_owned();
+                        "the downstream, which has not applied the events in memory yet".to_owned();
                     self.event_budget.reserve(permit, bytes).await;
                     self.status.other_wait.lock().clear();
                 }

@@ -83,7 +83,7 @@ fn filter_change(change: SchemaChange, filter: &TableFilter) -> Vec<SchemaChange
                 (false, false) => Vec::new(),
                 (true, false) => {
                     tracing::warn!(from = %full_name(before), to = %full_name(after), "a table was \
-                        renamed to a name that the filter excludes: the destination keeps it under \
+                        renamed to a name that the filter excludes: the downstream keeps it under \
                         the old name, without further changes");
                     Vec::new()
                 }

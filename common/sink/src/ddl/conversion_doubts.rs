@@ -96,7 +96,7 @@ pub(crate) fn conversion_doubts(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
             diff.kept.iter().find(|(old, new)| !converts_like_tidb(old, new, destination))
         {
             let reason = format!(
-                "the destination may convert the values of `{}` in its own way",
+                "the downstream may convert the values of `{}` in its own way",
                 column.name
             );
             doubts.push(doubt_about(after, ddl.commit_ts, DoubtCause::Conversion, &reason));

@@ -73,7 +73,7 @@ pub(super) fn report_relaxed_keys(dialect: &Dialect, table: &TableRef, warnings:
     for index in &table.table.indexes {
         if index.unique && !stays_unique(dialect, &table.table, index) {
             warnings.report_omission(format!(
-                "{}: index `{}` is not unique in the destination, because it is too long",
+                "{}: index `{}` is not unique in the downstream, because it is too long",
                 describe_table(table),
                 index.name
             ));

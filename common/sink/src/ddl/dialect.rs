@@ -128,7 +128,7 @@ impl Dialect {
             return found;
         }
         warnings.report(format!(
-            "{label}: the source compares texts by their bytes, but {} ignores trailing spaces in \
+            "{label}: the upstream compares texts by their bytes, but {} ignores trailing spaces in \
              character set {charset}",
             self.name()
         ));

@@ -69,10 +69,10 @@ impl NewTable {
         // The table filter turns a rename from a name that it excludes into a creation.
         let is_rename = is_rename(ddl);
         let reason = if is_rename {
-            "a RENAME has brought it from outside the filter, while the destination still has the \
+            "a RENAME has brought it from outside the filter, while the downstream still has the \
              rows of an earlier table with its name"
         } else {
-            "it had rows in the destination before it was replicated"
+            "it had rows in the downstream before it was replicated"
         };
         let mut tables = Vec::new();
         for change in &ddl.changes {
@@ -101,8 +101,8 @@ impl NewTable {
     pub(crate) fn not_saved(&self, cause: sqlx::Error) -> Error {
         tracing::error!(
             table = self.doubt.name(),
-            "the source creates a table that has rows in the destination, and they cannot be \
-             saved. Rename or empty that table in the destination, then start again"
+            "the upstream creates a table that has rows in the downstream, and they cannot be \
+             saved. Rename or empty that table in the downstream, then start again"
         );
         Error::cannot("save the earlier rows of a new table")(cause)
     }

@@ -70,7 +70,7 @@ impl TableCheck<'_> {
             kind => column_difference(source, &found, self.compares_bytes && kind != DbKind::TiDb),
         };
         let how = how.or_else(|| key_difference(source, &found))?;
-        let reason = format!("the destination already had this table, which {how}");
+        let reason = format!("the downstream already had this table, which {how}");
         Some(doubt_about(self.table, since, DoubtCause::Definition, reason))
     }
 }

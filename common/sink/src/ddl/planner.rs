@@ -272,7 +272,7 @@ impl Planner<'_> {
                         table,
                         "recovering a dropped or truncated table whose rows are neither in the \
                          binlogs nor in the recycle bin",
-                        "Copy the table from the source, then skip this DDL (binlogctl skip, or \
+                        "Copy the table from the upstream, then skip this DDL (binlogctl skip, or \
                          ignore-txn-commit-ts). Set recycle-bin to keep dropped tables for a while",
                     );
                 }
@@ -284,7 +284,7 @@ impl Planner<'_> {
                         before,
                         "dropping or truncating this partition, because the binlogs do not say \
                          which rows it has",
-                        "Delete the partition's rows in the destination, then skip this DDL",
+                        "Delete the partition's rows in the downstream, then skip this DDL",
                     );
                 };
                 self.push_all(before, statements);
@@ -298,7 +298,7 @@ impl Planner<'_> {
                         partitioned,
                         "exchanging this partition with a table, because the binlogs do not say \
                          which rows it has",
-                        "Exchange the rows in the destination, then skip this DDL",
+                        "Exchange the rows in the downstream, then skip this DDL",
                     );
                 };
                 self.push_all(plain, statements);
@@ -357,7 +357,7 @@ impl Planner<'_> {
                 feature: "this change of columns, because it is not clear which new column has the \
                           values of which old one",
                 destination: self.dialect.name(),
-                advice: "Run the DDL in the destination, then skip it (binlogctl skip)",
+                advice: "Run the DDL in the downstream, then skip it (binlogctl skip)",
                 query: binlog_sql_client::shorten_sql(&self.ddl.query),
             });
         }

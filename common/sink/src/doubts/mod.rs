@@ -125,7 +125,7 @@ impl Doubts {
     pub(crate) fn accept_collision(&self, location: &ErrorLocation) -> bool {
         let is_explained = self.may_lack_rows(&location.schema, &location.table);
         if is_explained {
-            let reason = "another row of the destination may have the unique value of a new row";
+            let reason = "another row of the downstream may have the unique value of a new row";
             self.add_at(location, DoubtCause::MissingRows, reason.to_owned());
         }
         is_explained

@@ -61,7 +61,7 @@ impl Doubts {
         if !is_allowed {
             return Err(error);
         }
-        tracing::warn!(%error, "the destination refuses a change; the other tables go on");
+        tracing::warn!(%error, "the downstream rejected a change; other tables keep replicating");
         let name = (&*location.schema, location.table.as_str());
         let since = location.commit_ts;
         let doubt = Doubt::new(name, since, DoubtCause::SetAside, quarantine_reason(&error));
@@ -117,7 +117,7 @@ impl Doubts {
         if !is_refusal || !may_pass || self.0.policy.is_about_own_table(&error) {
             return Err(error);
         }
-        tracing::warn!(%error, "the destination refuses a change; the other tables go on");
+        tracing::warn!(%error, "the downstream rejected a change; other tables keep replicating");
         let followed_through =
             if ddl.early_index_drop { ddl.commit_ts.ts().prev().into() } else { ddl.commit_ts };
         self.move_refusals(ddl);
@@ -152,7 +152,7 @@ fn doubts_after_refusal(ddl: &Ddl, error: &Error) -> Vec<Doubt> {
     let is_gone = ddl.changes.len() == 1 && error.statement_error().is_some_and(is_missing_table);
     if !is_gone {
         for table in names::removed(ddl) {
-            let why = format!("the source has dropped or renamed it, but {}", describe(error));
+            let why = format!("the upstream has dropped or renamed it, but {}", describe(error));
             add(table, DoubtCause::LeftBehind, left_behind_reason(&why));
         }
     }
@@ -163,8 +163,8 @@ fn doubts_after_refusal(ddl: &Ddl, error: &Error) -> Vec<Doubt> {
 /// flags.
 fn describe(error: &Error) -> String {
     match error.statement_error().and_then(server_code) {
-        Some(code) => format!("the destination has refused a change (error {code}; see the log)"),
-        None => "the destination has refused a change (see the log)".to_owned(),
+        Some(code) => format!("the downstream has refused a change (error {code}; see the log)"),
+        None => "the downstream has refused a change (see the log)".to_owned(),
     }
 }
 
@@ -173,5 +173,5 @@ fn quarantine_reason(error: &Error) -> String {
 }
 
 fn left_behind_reason(why: &str) -> String {
-    format!("{why}. Drop it in the destination if it is still there, and run `binlogctl trust`")
+    format!("{why}. Drop it in the downstream if it is still there, and run `binlogctl trust`")
 }

@@ -13,7 +13,7 @@ use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, StartTs};
 use super::{Doubts, lock, names};
 use crate::ddl::doubts::{is_rename, is_renamed_away};
 
-const SKIPPED: &str = "a DDL was skipped, because the destination already has its new column, \
+const SKIPPED: &str = "a DDL was skipped, because the downstream already has its new column, \
                        index or table, or is missing an object that it drops (see the log)";
 
 impl Doubts {
@@ -56,7 +56,7 @@ impl Doubts {
             }
         }
         for table in old_names {
-            let reason = "the source has renamed it, but the new name is taken in the destination. \
+            let reason = "the upstream has renamed it, but the new name is taken in the downstream. \
                           Drop it there, and run `binlogctl trust`";
             self.add(doubt_about(table, ddl.commit_ts, DoubtCause::Outdated, reason));
         }
@@ -73,7 +73,7 @@ impl Doubts {
     /// the old table may be empty, or pass for the result of an earlier restore.
     pub(crate) fn mark_outdated(&self, mut doubt: Doubt) {
         doubt.reason =
-            "the destination still has an earlier table with its name, which the source \
+            "the downstream still has an earlier table with its name, which the upstream \
                         has renamed to a name outside the filter"
                 .to_owned();
         lock(&self.0.list).mark_outdated(doubt);

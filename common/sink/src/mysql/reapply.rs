@@ -34,7 +34,7 @@ impl MySqlSink {
         }
         tracing::warn!(
             %error,
-            "the destination no longer has a column: reading its table definitions again"
+            "the downstream no longer has a column: reading its table definitions again"
         );
         unfinished.failed_attempts += 1;
         unfinished.must_repeat = true;

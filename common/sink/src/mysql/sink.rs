@@ -107,7 +107,7 @@ impl MySqlSink {
         );
         tracing::info!(
             destination = %destination, server = server.version, dialect = server.dialect.name(),
-            "opened the destination"
+            "opened the downstream"
         );
         Ok(MySqlSink {
             destination: destination.clone(),
@@ -205,7 +205,7 @@ impl MySqlSink {
             // A later DDL may have dropped the sequence.
             Err(error) if classify(&error) == ErrorClass::Permanent => {
                 self.warnings
-                    .report(format!("sequence {name} does not follow the source: {error}"));
+                    .report(format!("sequence {name} does not follow the upstream: {error}"));
                 Ok(())
             }
             result => result.map(drop).map_err(Error::cannot("set a sequence")),

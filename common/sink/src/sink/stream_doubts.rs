@@ -40,7 +40,7 @@ impl Sink {
         }
         for TableRef { schema, table } in remarks.tables_with_ttl {
             let text = format!(
-                "{schema}.{} has a TTL, and binlogs omit its deletes, so the destination keeps \
+                "{schema}.{} has a TTL, and binlogs omit its deletes, so the downstream keeps \
                  expired rows. Pumps with -capture record them",
                 table.name
             );

@@ -64,7 +64,7 @@ impl OwnObjects {
             tracing::warn!(
                 table,
                 definition,
-                "a DDL replaces a definition that the source does not have"
+                "a DDL replaces a definition that the upstream does not have"
             );
         }
     }

@@ -345,7 +345,7 @@ impl SqliteSink {
             };
             if self.guards_own_rows {
                 let read = self.differences.read(&mut self.connection, &transactions).await;
-                read.map_err(Error::cannot("read the destination's indexes"))?;
+                read.map_err(Error::cannot("read the downstream's indexes"))?;
             }
             let layout_of = |table: &_| {
                 Layout::for_destination(table, &self.differences.of(table))

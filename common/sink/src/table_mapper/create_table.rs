@@ -53,7 +53,7 @@ impl TableMapper {
                 return Err(Error::Sink { position, source: error.into() });
             }
         };
-        tracing::warn!(statement = sql, why, "the destination refuses a translated CREATE TABLE");
+        tracing::warn!(statement = sql, why, "the downstream refuses a translated CREATE TABLE");
         Ok(false)
     }
 }

@@ -100,7 +100,7 @@ impl TableMapper {
                     commit_ts,
                     statement = statement.text,
                     why,
-                    "skipped a DDL that does not fit what the destination has"
+                    "skipped a DDL that does not fit what the downstream has"
                 );
                 self.flag_skipped_ddl(statement, ddl).await;
                 Ok(())
@@ -119,10 +119,10 @@ impl TableMapper {
                     commit_ts,
                     statement = statement.text,
                     why,
-                    "skipped a DDL that the destination does not support; no rows depend on it"
+                    "skipped a DDL that the downstream does not support; no rows depend on it"
                 );
                 self.doubts.add_omission(format!(
-                    "the destination does not support: {}",
+                    "the downstream does not support: {}",
                     shorten_sql(statement.text)
                 ));
                 Ok(())

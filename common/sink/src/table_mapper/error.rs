@@ -6,7 +6,7 @@ use binlog_types::CommitTs;
 #[derive(Debug, thiserror::Error)]
 pub enum MapperError {
     /// The downstream returned an error.
-    #[error("the destination failed at position {position}: {source}")]
+    #[error("the downstream failed at position {position}: {source}")]
     Sink {
         /// All events up to this commit_ts are mapped.
         position: CommitTs,
@@ -15,7 +15,7 @@ pub enum MapperError {
     },
     /// Rows change in a table that the downstream does not have.
     #[error(
-        "table {table} does not exist in the destination, but its rows change at commit_ts \
+        "table {table} does not exist in the downstream, but its rows change at commit_ts \
          {commit_ts}"
     )]
     MissingTable {
@@ -26,7 +26,7 @@ pub enum MapperError {
     },
     /// Rows have columns that the downstream table does not have.
     #[error(
-        "table {table} in the destination is missing columns that a row has at commit_ts \
+        "table {table} in the downstream is missing columns that a row has at commit_ts \
          {commit_ts}: {}",
         columns.join(", ")
     )]
@@ -40,7 +40,7 @@ pub enum MapperError {
     },
     /// The downstream cannot execute a DDL.
     #[error(
-        "cannot execute the DDL at commit_ts {commit_ts} in the destination: {why}; statement: \
+        "cannot execute the DDL at commit_ts {commit_ts} in the downstream: {why}; statement: \
          {statement}"
     )]
     DdlFailed {

@@ -79,7 +79,7 @@ async fn an_earlier_sink_writes_nothing_once_a_later_one_has_opened() {
         let mut second = database.open().await;
         second.apply(vec![set(210, 1, 2), set(220, 2, 3)]).await.unwrap();
         let error = first.apply(vec![set(210, 1, 2)]).await.unwrap_err().to_string();
-        assert!(error.contains("another process has taken over the destination"), "{error}");
+        assert!(error.contains("another process has taken over the downstream"), "{error}");
         second.save_checkpoint(checkpoint(220)).await.unwrap();
         let Database::Server(server) = &database else { panic!("a server") };
         assert_eq!(server.sql("SELECT v FROM d.k").unwrap().trim(), "3");

@@ -59,7 +59,7 @@ impl Findings {
             return Vec::new();
         }
         self.examples_below(format!(
-            "the source has {} rows, and the destination {}",
+            "the upstream has {} rows, and the downstream {}",
             self.source_rows, self.replica_rows
         ))
     }
@@ -72,7 +72,7 @@ impl Findings {
     /// Describes the differences that no repair can fix. The lines contain no keys or values.
     pub fn notes(&self) -> Vec<String> {
         let note = |name: &String| {
-            format!("the generated column {} has other values in the destination", backtick(name))
+            format!("the generated column {} has other values in the downstream", backtick(name))
         };
         self.generated_columns.iter().map(note).collect()
     }

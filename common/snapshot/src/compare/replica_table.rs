@@ -97,7 +97,7 @@ impl ReplicaTable {
         };
         let written = source.columns.iter().filter(|column| column.is_writable());
         let column = written.filter(|column| has_members(column)).find(differs)?;
-        Some(format!("column {} has other members in the destination", backtick(&column.name)))
+        Some(format!("column {} has other members in the downstream", backtick(&column.name)))
     }
 
     /// Returns the source's key, if an index of the replica keeps it unique.

@@ -76,7 +76,7 @@ impl Fill {
 
     /// Returns the suspect flag for the warning of a [`FilledTable`].
     pub fn doubt_about_value(&self, target: &TableRef, warning: &str) -> Doubt {
-        let reason = format!("the destination cannot store a value unchanged: {warning}");
+        let reason = format!("the downstream cannot store a value unchanged: {warning}");
         doubt_about(target, self.snapshot, DoubtCause::Value, reason)
     }
 

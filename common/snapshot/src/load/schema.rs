@@ -94,7 +94,7 @@ impl<'a> SchemaWriter<'a> {
             };
             if !self.mapper.session().has_sequences() {
                 self.omit(format!(
-                    "the sequence {name} is not created, because the destination has no sequences"
+                    "the sequence {name} is not created, because the downstream has no sequences"
                 ));
                 continue;
             }
@@ -133,7 +133,7 @@ impl<'a> SchemaWriter<'a> {
             Err(Error::NotCreated { why, .. }) => why,
             result => return result,
         };
-        self.omit(format!("{name} is not created, because the destination refuses it: {why}"));
+        self.omit(format!("{name} is not created, because the downstream refuses it: {why}"));
         Ok(())
     }
 

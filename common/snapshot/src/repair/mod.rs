@@ -139,7 +139,7 @@ impl Repair {
             format!("the unique index `{}`", index.name)
         });
         let why = format!(
-            "{name} of the destination refuses a row of the source ({})",
+            "{name} of the downstream refuses a row of the upstream ({})",
             server_message_without_values(message)
         );
         if index.is_some_and(|index| definition.is_computed(index)) {

@@ -168,7 +168,7 @@ impl Plan {
         let stored = replica.read(&self.keys).await?;
         let refused = |what: &str| {
             RepairError::Refused(format!(
-                "the destination does not store {what} as the source has it. Check the table's \
+                "the downstream does not store {what} as the upstream has it. Check the table's \
                  column types and triggers"
             ))
         };

@@ -59,7 +59,7 @@ impl Replacer<'_> {
                 self.saved.save(session, &table.target, &condition, self.as_of, action).await?;
         }
         if count != keys.len() as u64 {
-            let why = format!("{} keys find {count} rows in the destination", keys.len());
+            let why = format!("{} keys find {count} rows in the downstream", keys.len());
             return Err(RepairError::NeedsCopy(why));
         }
         Ok(())

@@ -115,7 +115,7 @@ impl Blueprint {
         if replica.shown.has_option("versioning") {
             return Err(SwapError::CannotKeep(
                 "a copy would lose the history of its rows. Save that, and run ALTER TABLE with \
-                 DROP SYSTEM VERSIONING in the destination"
+                 DROP SYSTEM VERSIONING in the downstream"
                     .to_owned(),
             ));
         }
@@ -185,7 +185,7 @@ impl<'a> Tailor<'a> {
             tracing::info!(
                 table = %replica.name,
                 old_definition = replica.shown.text,
-                "the copy gets the definition of the source"
+                "the copy gets the definition of the upstream"
             );
             self.add_own_parts().await?;
         } else if exists && self.may_have_own_parts() {

@@ -1,7 +1,7 @@
 //! Why a copy cannot replace its table.
 
 /// What helps if something of the table does not fit its copy.
-pub(super) const ADVICE: &str = "Change or remove that in the destination";
+pub(super) const ADVICE: &str = "Change or remove that in the downstream";
 
 /// An error while preparing a swap, or in its final steps.
 #[derive(Debug, thiserror::Error)]
@@ -13,7 +13,7 @@ pub enum SwapError {
     #[error("{0}")]
     CannotKeep(String),
     /// The table's definition has changed since the copy was created.
-    #[error("somebody has changed the table's definition in the destination")]
+    #[error("somebody has changed the table's definition in the downstream")]
     Redefined,
     /// Another session blocks the swap. Contains a description of what the swap is waiting for.
     #[error("{0}")]
@@ -31,7 +31,7 @@ impl SwapError {
     }
 
     pub(super) fn reader() -> Self {
-        SwapError::Busy("a reader of the destination".to_owned())
+        SwapError::Busy("a reader of the downstream".to_owned())
     }
 
     /// Returns the server's error code.

@@ -162,8 +162,8 @@ pub(super) async fn count_in_innodb(
     match session.sql.read(query).await.map_err(SwapError::from) {
         Err(error) if error.code() == Some(NEEDS_PRIVILEGE) => Err(SwapError::CannotKeep(
             "a copy would lose the foreign key of any table that the drainer's account may not \
-             see, because the source has other columns or indexes. Grant it PROCESS ON *.* in the \
-             destination, so that it can look for such keys"
+             see, because the upstream has other columns or indexes. Grant it PROCESS ON *.* in the \
+             downstream, so that it can look for such keys"
                 .to_owned(),
         )),
         count => count,

@@ -101,7 +101,7 @@ impl<'a> SwapPlanner<'a> {
         for key in &keys {
             if let Some(grant) = missing_grant(self.session, "REFERENCES", &key.parent).await? {
                 return Err(SwapError::CannotKeep(format!(
-                    "a copy would lose the foreign key {}. Run in the destination: {grant}",
+                    "a copy would lose the foreign key {}. Run in the downstream: {grant}",
                     key.name
                 )));
             }
@@ -124,8 +124,8 @@ impl<'a> SwapPlanner<'a> {
             return Ok(());
         };
         Err(SwapError::CannotKeep(format!(
-            "a copy would lose {key}, because the source has other columns or indexes. Drop that \
-             key in the destination"
+            "a copy would lose {key}, because the upstream has other columns or indexes. Drop that \
+             key in the downstream"
         )))
     }
 

@@ -113,7 +113,7 @@ impl SwapSession {
         let statement = self.read(definitions::create_table, table).await?;
         let shown = statement.as_deref().and_then(ShownTable::parse);
         let shown = shown.filter(|shown| !shown.is_temporary());
-        let refusal = || format!("{table} is not a table in the destination. Rename it there");
+        let refusal = || format!("{table} is not a table in the downstream. Rename it there");
         shown.map(Some).ok_or_else(|| SwapError::CannotKeep(refusal()))
     }
 

@@ -32,7 +32,7 @@ impl Retries {
             return false;
         }
         if self.attempts > 3 {
-            tracing::warn!(attempt = self.attempts, %error, "the destination is unavailable; \
+            tracing::warn!(attempt = self.attempts, %error, "the downstream is unavailable; \
                 trying again");
         }
         tokio::time::sleep(self.backoff.next_pause()).await;

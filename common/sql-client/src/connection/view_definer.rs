@@ -29,7 +29,7 @@ impl Connection {
             }
         }
         tracing::info!(
-            "the destination does not take the definer of a view: the view runs with the rights of \
+            "the downstream does not take the definer of a view: the view runs with the rights of \
              its users"
         );
         self.execute_once(for_invoker).await

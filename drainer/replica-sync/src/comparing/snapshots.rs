@@ -165,8 +165,7 @@ impl Snapshot {
         let opened_at = Instant::now();
         let begun = timeout(limit, begin_all(&mut replicas)).await;
         drop(pause);
-        begun
-            .map_err(|_| Interruption::GaveWay("the destination is slow to open a snapshot"))??;
+        begun.map_err(|_| Interruption::GaveWay("the downstream is slow to open a snapshot"))??;
         let snapshot = Arc::new(Snapshot {
             position,
             opened_at,

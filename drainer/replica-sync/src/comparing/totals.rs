@@ -145,7 +145,7 @@ impl<'a> RangeTotals<'a> {
 
     async fn find_reason_to_copy(&self, range: &ComparedRange) -> Result<Option<String>, Failure> {
         if range.has_invalid_key {
-            return Ok(Some("a key in the destination is no value of its type".to_owned()));
+            return Ok(Some("a key in the downstream is no value of its type".to_owned()));
         }
         let findings = &self.progress.findings;
         let wrong = findings.wrong_rows;

@@ -32,7 +32,7 @@ pub(super) async fn compare(
         findings = comparison.run(&mut lane.sides, &pace, &compared_table.rows) => findings?,
         blocked = wait_until_blocked(compared_table.access, &mut watcher), if may_block => {
             blocked?;
-            return Err(Interruption::GaveWay("the drainer waits for a lock in the destination"));
+            return Err(Interruption::GaveWay("the drainer waits for a lock in the downstream"));
         }
     };
     lane.give_back().await?;

@@ -169,7 +169,7 @@ async fn compare_counts(
     session.close().await;
     Ok(match in_destination {
         Some(rows) if in_source == Some(rows.to_string()) => Outcome::Kept { rows },
-        _ => Outcome::Lost("the source has another number of rows".to_owned()),
+        _ => Outcome::Lost("the upstream has another number of rows".to_owned()),
     })
 }
 

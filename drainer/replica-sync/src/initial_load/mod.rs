@@ -81,7 +81,7 @@ pub(super) async fn finish_earlier_run(
             end(context, journal, destination, copy.snapshot).await
         }
         Some(_) => Err(Failure::Permanent(
-            "the initial load into this destination is not complete. Continue it with -source and \
+            "the initial load into this downstream is not complete. Continue it with -source and \
              -copy, or add -copy-anew to start it over"
                 .to_owned(),
         )),
@@ -96,7 +96,7 @@ fn warn_if_never_copied(context: &Context) {
     let has_sound_table = context.tables.lock().all().any(|table| table.sound_as_of().is_some());
     if context.settings.copies_first() && !has_sound_table {
         tracing::warn!(
-            "-copy copies nothing, because the destination has a checkpoint, but this drainer has \
+            "-copy copies nothing, because the downstream has a checkpoint, but this drainer has \
              no record of an initial load. Older rows may be missing: run `binlogctl compare`. If \
              the checkpoint is another drainer's, set syncer.to.checkpoint.schema"
         );
@@ -141,7 +141,7 @@ async fn copy_patiently(access: &Access, journal: &Journal) -> Result<CommitTs, 
             Err(why) => {
                 return Err(Failure::Permanent(format!(
                     "the initial load has stopped, and the same command resumes it: {why}. If you \
-                     correct the source, add -copy-anew once, so that the copy sees the change"
+                     correct the upstream, add -copy-anew once, so that the copy sees the change"
                 )));
             }
         }

@@ -56,7 +56,7 @@ impl<'a> CopyPlan<'a> {
         if !filled.is_empty() {
             let names = filled.join(", ");
             return Err(Failure::Permanent(format!(
-                "these tables already have rows in the destination: {names}. Empty them or filter \
+                "these tables already have rows in the downstream: {names}. Empty them or filter \
                  them out, or start without -copy"
             )));
         }
@@ -130,14 +130,14 @@ pub(super) async fn expect_unchanged(
         }
         let target = access.context.settings.routes.target(&name);
         if !session.has_table(&target.database, &target.table).await? {
-            return Err(Failure::Outdated(format!("the destination no longer has {target}")));
+            return Err(Failure::Outdated(format!("the downstream no longer has {target}")));
         }
     }
     for claim @ Claim { target, .. } in &copy.claims {
         if claim.finished().is_some_and(|finished| finished.rows > 0)
             && !session.has_rows(&target.database, &target.table).await?
         {
-            return Err(Failure::Outdated(format!("{target} has been emptied in the destination")));
+            return Err(Failure::Outdated(format!("{target} has been emptied in the downstream")));
         }
     }
     session.close().await;

@@ -147,7 +147,7 @@ impl Attempt<'_> {
     }
 
     async fn pin(&self, source: &mut Side, at: CommitTs) -> Result<(), Failure> {
-        let Side::Server(reader) = source else { unreachable!("the source is a TiDB") };
+        let Side::Server(reader) = source else { unreachable!("the upstream is a TiDB") };
         position::pin(self.access, reader, &self.table.source, self.defined_at, at).await?;
         binlog_upstream::expect_no_ddl(reader, &[&self.table.source]).await
     }

@@ -74,7 +74,7 @@ async fn adapt(job: &Job<'_>, source: &SourceDefinitions) -> Result<Blueprint, F
     let blueprint = Blueprint::adapt(&mut session, copy, &job.replica, source).await?;
     for what in &blueprint.lost {
         if job.copy.request == CopyRequest::Repair {
-            return Err(Failure::Permanent(format!("a copy would lose the destination's {what}")));
+            return Err(Failure::Permanent(format!("a copy would lose the downstream's {what}")));
         }
         tracing::warn!(table = %job.copy.table, "only the replaced table will keep the {what}");
     }
@@ -150,7 +150,7 @@ fn explain(error: binlog_snapshot::Error) -> Failure {
             if refusal.is_duplicate_key() || refusal.is_refused_row() =>
         {
             Failure::Permanent(format!(
-                "{error}. A copy keeps the indexes and constraints of the destination's table. \
+                "{error}. A copy keeps the indexes and constraints of the downstream's table. \
                  Drop the one that refuses the row, and run `binlogctl copy-table`"
             ))
         }

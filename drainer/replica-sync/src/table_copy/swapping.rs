@@ -168,7 +168,7 @@ impl Swapper<'_> {
 
     fn too_slow(&mut self) -> SwapFailure {
         self.preparation_time = (self.preparation_time * 3 / 2).min(MAX_PREPARATION_TIME);
-        SwapFailure::Wait("a moment in which the destination is fast enough for a pause".to_owned())
+        SwapFailure::Wait("a moment in which the downstream is fast enough for a pause".to_owned())
     }
 
     async fn keep(&mut self) -> Result<Keep, Failure> {

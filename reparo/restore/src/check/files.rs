@@ -147,7 +147,7 @@ impl FileMapper {
         let Some(destination_table) = self.destination_tables.get(number).and_then(Option::as_ref)
         else {
             expected.required_tables.insert(QualifiedName::new(schema, name));
-            expected.add_uncompared_row(format!("{schema}.{name} is not in the destination"));
+            expected.add_uncompared_row(format!("{schema}.{name} is not in the downstream"));
             return Ok(());
         };
         let leave_out = |expected: &mut ExpectedContents, reason: &str| {

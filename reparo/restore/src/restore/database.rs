@@ -283,7 +283,7 @@ impl DatabaseWriter {
     /// resumes the restore.
     pub(crate) async fn abandon(self) {
         if let Err(error) = self.queue.sink.close().await {
-            tracing::warn!(%error, "closing the destination failed as well");
+            tracing::warn!(%error, "closing the downstream failed as well");
         }
         self.restore_table.close().await;
     }

@@ -145,7 +145,7 @@ impl RestoreOutput {
             match self {
                 RestoreOutput::Text(mut writer, _) => {
                     if let Err(error) = writer.abandon() {
-                        tracing::warn!(%error, "closing the destination failed as well");
+                        tracing::warn!(%error, "closing the downstream failed as well");
                     }
                 }
                 RestoreOutput::Database(database) => database.abandon().await,

@@ -264,7 +264,7 @@ impl fmt::Display for Plan {
             ),
             Some(estimate) => write!(
                 f,
-                "reading took {}; restoring takes {} {}, if the destination writes \
+                "reading took {}; restoring takes {} {}, if the downstream writes \
                  {ASSUMED_ROWS_PER_SECOND} rows per second",
                 seconds_text(summary.elapsed),
                 if self.writes_net_changes { "at most" } else { "about" },

@@ -62,7 +62,7 @@ async fn check(
         }
         Ok(true)
     };
-    let verb = "comparing with the destination";
+    let verb = "comparing with the downstream";
     match read_batches(range.range, &mut reader, verb, context, each).await {
         // As in the Go implementation, everything before an unreadable record is restored. The
         // restore then meets the error itself.

@@ -16,7 +16,7 @@ use crate::restore::settings::RestoreSettings;
 use crate::restore::state::RestoreState;
 
 /// The summary's note for a restore that [`resume_if_repeated`] has resumed.
-pub(super) const REPETITION_NOTE: &str = "note: the destination had the result of an earlier run, \
+pub(super) const REPETITION_NOTE: &str = "note: the downstream had the result of an earlier run, \
     so nothing was written twice; -restart runs it all again";
 
 /// Resumes at the end of an identical, completed restore, if the destination still has its rows.
@@ -32,7 +32,7 @@ pub(super) async fn resume_if_repeated(
 ) -> Result<bool, Error> {
     let Some(end) = state.end_of_same_restore(settings, range) else { return Ok(false) };
     tracing::info!(
-        "this restore was completed before; checking whether the destination still has its result"
+        "this restore was completed before; checking whether the downstream still has its result"
     );
     if state.restore_table.keep_lock_during(is_still_restored(settings, end, context)).await? {
         state.treat_as_interrupted();

@@ -118,7 +118,7 @@ impl DestinationRequirements {
         let Some(first) = missing.next() else { return Ok(()) };
         for other in missing {
             if let Error::MissingTable { table, .. } = other {
-                tracing::error!("the destination does not have the table {table}");
+                tracing::error!("the downstream does not have the table {table}");
             }
         }
         Err(first)

@@ -235,7 +235,7 @@ impl ResumePoint {
 pub(crate) fn continue_after(last_restore: &Option<RestoreRow>) -> Result<CommitTs, Error> {
     match last_restore {
         None => Err(Error::Config(
-            "-continue: nothing was restored into this destination yet".to_owned(),
+            "-continue: nothing was restored into this downstream yet".to_owned(),
         )),
         Some(last) if last.stage == Stage::Finished => Ok(last.through),
         Some(last) => {

@@ -9,12 +9,12 @@ const ERROR_REFERENCE: &str = include_str!("../../../../docs/operate/errors.md")
 const OF_ALL: [&str; 3] = ["no PD leader found at …", "Tso at … failed", "etcd at …: … failed"];
 /// The disk is full while a pump starts or stops.
 const OF_PUMP: [&str; 1] = ["No space left on device"];
-const OF_DRAINER: [&str; 2] = ["cannot open the destination", LOST_ROWS];
+const OF_DRAINER: [&str; 2] = ["cannot open the downstream", LOST_ROWS];
 /// A drainer may end with this only after SIGTERM. Otherwise it must start again by itself.
-pub(crate) const LOST_ROWS: &str = "the destination may have lost acknowledged rows";
+pub(crate) const LOST_ROWS: &str = "the downstream may have lost acknowledged rows";
 /// A drainer may end with these only because of a second drainer.
 pub(crate) const OF_TWO_DRAINERS: [&str; 4] = [
-    "another process has taken over the destination",
+    "another process has taken over the downstream",
     "node id … is taken by a process at …",
     "another process has taken this drainer's name",
     "somebody else changed the checkpoint of cluster …",
@@ -24,13 +24,13 @@ const OF_REPARO: [&str; 7] = [
     "cannot read from pump …: …. A complete range needs all pumps",
     "the range ends at …, but … is complete only through …",
     "no new binlogs after …",
-    "cannot read or save the state of the restore in the destination",
-    "another reparo is changing this destination",
+    "cannot read or save the state of the restore in the downstream",
+    "another reparo is changing this downstream",
     DESTINATION_FAILED,
 ];
 /// This counts only together with [`CONNECTION_LOST`]. A statement that the destination refuses is
 /// a defect.
-const DESTINATION_FAILED: &str = "the destination failed at position …";
+const DESTINATION_FAILED: &str = "the downstream failed at position …";
 const CONNECTION_LOST: &str = "error communicating with database";
 
 /// Fails unless docs/operate/errors.md has each reason.

@@ -138,7 +138,7 @@ async fn a_backup_is_loaded_once_and_never_over_other_tables() {
     system.restore(&server, tso("full_backup")).unwrap();
     server.sql("DROP DATABASE tidb_binlog_reparo").unwrap();
     let restored = restore.run("restore", &[]).unwrap();
-    assert!(restored.contains("the destination has all of them, with rows"), "{restored}");
+    assert!(restored.contains("the downstream has all of them, with rows"), "{restored}");
     holds();
 
     // One of the tables is there already.
@@ -204,7 +204,7 @@ async fn a_killed_load_resumes_without_missing_or_repeated_rows() {
     };
     interrupt_load();
     let other = restore.run("restore", &["-db=test234"]).unwrap_err();
-    assert!(other.contains("loading a backup into this destination was interrupted"), "{other}");
+    assert!(other.contains("loading a backup into this downstream was interrupted"), "{other}");
     // Somebody wants to start anew, and drops what is loaded. The progress must not count any more.
     clear(&server, &schemas("seed"));
     interrupt_load();

@@ -73,7 +73,7 @@ fn check_killed_restores(
         }
         println!("{fixture}: kill {kill} at {}", saved_position(server));
         let other = reparo.run(None, &[args, &["-db=test"]].concat()).unwrap_err();
-        assert!(other.contains("another restore into this destination was interrupted"), "{other}");
+        assert!(other.contains("another restore into this downstream was interrupted"), "{other}");
     }
     if !finished(server) {
         let (_, output) = reparo.run(None, args).unwrap();

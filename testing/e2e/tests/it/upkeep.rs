@@ -192,10 +192,10 @@ async fn a_first_copy_refuses_what_is_wrong_and_outlasts_a_full_destination_and_
     let rows = server.dump(&["types"])?;
     server.sql("CREATE USER writer@'127.0.0.1'")?;
     replica.syncer = replica.syncer.replace("'root'", "'writer'");
-    replica.expect_refusal(&["-copy"], "Run in the destination: GRANT")?;
+    replica.expect_refusal(&["-copy"], "Run in the downstream: GRANT")?;
     let log = replica.log();
     server.sql(&log[log.find("GRANT").unwrap()..log.rfind(';').unwrap()])?;
-    replica.expect_refusal(&["-copy"], "have rows in the destination: types.ints, types.nopk.")?;
+    replica.expect_refusal(&["-copy"], "have rows in the downstream: types.ints, types.nopk.")?;
 
     server.sql(
         "USE types; TRUNCATE ints; TRUNCATE nopk;
@@ -233,7 +233,7 @@ async fn after_a_restore_only_an_order_copies_what_differs_on_purpose() -> Resul
         table-migrate-rule = [{ source = { schema = 'types', table = 'nopk' }, binlog-filter-rule \
         = ['keep'] }]";
     replica.start(&["-repair"])?;
-    expect_all(&replica.log(), &["starting where the restore into the destination has ended"])?;
+    expect_all(&replica.log(), &["starting where the restore into the downstream has ended"])?;
     expect_all(
         &replica.ctl("compare -table types.nopk,types.ints", 3)?,
         &["on purpose: an event rule", "types.ints: differed, "],
@@ -241,7 +241,7 @@ async fn after_a_restore_only_an_order_copies_what_differs_on_purpose() -> Resul
     // Repaired rows have left the column alone. Without a key, only a copy can mend the table.
     server.sql("USE types; TRUNCATE ints; ALTER TABLE ints MODIFY id BIGINT, DROP PRIMARY KEY")?;
     replica.ctl("compare -table types.ints", 3)?;
-    replica.wait_for("a copy would lose the destination's column own")?;
+    replica.wait_for("a copy would lose the downstream's column own")?;
     assert_eq!(server.sql("SELECT own FROM types.ints; SELECT 1 FROM types.nopk")?, "");
     replica.ctl("copy-table -table types.nopk,types.ints", 0)?;
     replica.ctl("compare -table types.nopk,types.ints", 0).map(drop)

@@ -168,7 +168,7 @@ impl Reader {
         manual.run("backups", "window", "monday")?;
         manual.run("restore", "-into mysql://root@10.0.0.9", "")?;
         expect_orders(*mysql)?;
-        manual.run("restore", "check", "the destination is as it should be")?;
+        manual.run("restore", "check", "the downstream is as it should be")?;
         manual.run("output", "check", "true")?;
         drop_databases(mysql)?;
 

@@ -36,7 +36,7 @@ impl Entry {
         if let Some(mut entry) = successor {
             entry.doubt.cause = DoubtCause::SetAside;
             entry.doubt.since = ddl.commit_ts;
-            entry.doubt.reason = "it is set aside until it is copied, because the destination had \
+            entry.doubt.reason = "it is set aside until it is copied, because the downstream had \
                                   an outdated table of this name"
                 .to_owned();
             tracing::warn!("a table is in doubt: {}", entry.doubt);

@@ -168,7 +168,7 @@ impl DestinationColumns {
         columns.has_seen_rows = true;
         if !columns.merging_keys.is_empty() {
             let reason = format!(
-                "the destination only approximates {UNICODE_9}, so unique values of {} can replace \
+                "the downstream only approximates {UNICODE_9}, so unique values of {} can replace \
                  each other. Give them a binary collation there",
                 columns.merging_keys.join(", ")
             );
@@ -180,7 +180,7 @@ impl DestinationColumns {
         let names: Vec<&str> = zoned.map(|column| column.name.as_str()).collect();
         if !names.is_empty() {
             let reason = format!(
-                "the destination computes {} in UTC, and the source in the time zone of each \
+                "the downstream computes {} in UTC, and the upstream in the time zone of each \
                  writer. Make them plain columns there",
                 names.join(", ")
             );
@@ -226,7 +226,7 @@ impl DestinationColumns {
             && pipeline.has_done(own_indexes.readable_after)
         {
             let read = own_indexes.read(connection, table).await;
-            read.map_err(Error::cannot("read the destination's indexes"))?;
+            read.map_err(Error::cannot("read the downstream's indexes"))?;
         }
         Ok(())
     }
@@ -336,7 +336,7 @@ async fn read_columns(
     table: &TableRef,
     skip_missing_columns: bool,
 ) -> Result<TableColumns, Error> {
-    let sink_error = Error::cannot("read the destination's columns");
+    let sink_error = Error::cannot("read the downstream's columns");
     let schema = &*table.schema;
     let name = table.table.name.as_str();
 
@@ -375,14 +375,14 @@ async fn read_columns(
     if skip_missing_columns && !missing.is_empty() {
         tracing::warn!(
             schema, table = name, columns = ?missing,
-            "the destination is missing columns: their values are skipped"
+            "the downstream is missing columns: their values are skipped"
         );
         columns.missing_since = Some(Instant::now());
     }
     if !too_small.is_empty() {
         tracing::warn!(
             schema, table = name, columns = ?too_small,
-            "columns are smaller in the destination than in the source: longer values will be cut, \
+            "columns are smaller in the downstream than in the upstream: longer values will be cut, \
              or refused if sql-mode is strict"
         );
     }

@@ -52,7 +52,7 @@ impl OwnIndexes {
                 schema,
                 table = name,
                 index = new.name,
-                "found a unique index that the source does not have. Earlier changes may have \
+                "found a unique index that the upstream does not have. Earlier changes may have \
                  displaced rows through it; later ones are applied one by one"
             );
         }

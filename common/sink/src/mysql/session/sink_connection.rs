@@ -32,7 +32,7 @@ impl Connection {
         if let Some(warning) =
             self.inner.take_changed_value(&location.schema, &location.table).await
         {
-            let reason = format!("the destination cannot store a value unchanged: {warning}");
+            let reason = format!("the downstream cannot store a value unchanged: {warning}");
             self.doubts.add_at(location, DoubtCause::Value, reason);
         }
     }

@@ -114,8 +114,8 @@ impl SavedState {
         {
             tracing::warn!(
                 checkpoint = %stored.commit_ts, copy = %copy.commit_ts,
-                "the destination or the server of the checkpoint has lost commits: continuing from \
-                 the copy of the checkpoint in the destination"
+                "the downstream or the server of the checkpoint has lost commits: continuing from \
+                 the copy of the checkpoint in the downstream"
             );
             let json = checkpoint_json(&copy, &copied_ts_map);
             if copy.commit_ts < stored.commit_ts {

@@ -181,7 +181,7 @@ impl DdlRun {
             if let Some(difference) = ddl_result::difference(connection, change).await?
                 && let Some(table) = change.tables().pop()
             {
-                let reason = format!("after a DDL, the destination {difference}");
+                let reason = format!("after a DDL, the downstream {difference}");
                 connection.doubts.add(doubt_about(
                     table,
                     self.record.commit_ts,
@@ -219,11 +219,11 @@ impl DdlRun {
                     Err(error) if classify(&error) == ErrorClass::Permanent => {
                         self.put_in_doubt(
                             connection,
-                            "the destination does not say whether a DDL has run twice",
+                            "the downstream does not say whether a DDL has run twice",
                         );
                     }
                     Err(error) => {
-                        return Err(Error::cannot("read the destination's DDL jobs")(error));
+                        return Err(Error::cannot("read the downstream's DDL jobs")(error));
                     }
                 }
             }
@@ -274,7 +274,7 @@ impl DdlRun {
                 && classify(&error) == ErrorClass::Permanent
             {
                 let why = server_message_without_values(&error.to_string()).to_string();
-                let reason = format!("the destination refuses to create this view: {why}");
+                let reason = format!("the downstream refuses to create this view: {why}");
                 connection.doubts.add_at(&statement.location, DoubtCause::View, reason);
                 return Ok(false);
             }
@@ -306,7 +306,7 @@ impl DdlRun {
             if code_in(&ALREADY_DONE) && !unsure && !only_drops(sql) {
                 tracing::warn!(
                     location = %statement.location, statement = statement.sql, %error,
-                    "skipped a DDL that does not fit what the destination has"
+                    "skipped a DDL that does not fit what the downstream has"
                 );
                 connection.doubts.add_skipped_ddl(&self.ddl);
                 return Ok(false);
@@ -323,19 +323,19 @@ impl DdlRun {
             if code_in(&INVALID_JSON) && self.has_table_in_doubt(connection) {
                 self.put_in_doubt(
                     connection,
-                    "a DDL was skipped, because the destination cannot convert the values",
+                    "a DDL was skipped, because the downstream cannot convert the values",
                 );
                 return Ok(false);
             }
             if self.skip_missing_objects && code_in(&MISSING_OBJECT) {
                 tracing::warn!(
                     location = %statement.location, statement = statement.sql, %error,
-                    "skipped a DDL: the destination does not have the object that it changes"
+                    "skipped a DDL: the downstream does not have the object that it changes"
                 );
                 connection.report_not_applied(NotApplied::Ddl);
                 self.put_in_doubt(
                     connection,
-                    "a DDL was skipped, because the destination does not have the object that it \
+                    "a DDL was skipped, because the downstream does not have the object that it \
                      changes",
                 );
                 return Ok(false);
@@ -349,7 +349,7 @@ impl DdlRun {
                     let location = &statement.location;
                     let why = server_message_without_values(&error.to_string()).to_string();
                     connection.doubts.add_omission(format!(
-                        "`{}`.`{}`: the destination refuses its DDL: {why}",
+                        "`{}`.`{}`: the downstream refuses its DDL: {why}",
                         location.schema, location.table
                     ));
                     return Ok(false);
@@ -372,7 +372,7 @@ impl DdlRun {
                 let commit_ts = statement.location.commit_ts;
                 tracing::error!(
                     location = %statement.location, statement = statement.sql, %error,
-                    "the destination keeps refusing this DDL. If it never accepts it, make the \
+                    "the downstream keeps refusing this DDL. If it never accepts it, make the \
                      change by hand, and let a drainer skip it: binlogctl skip -node-id ID \
                      -commit-ts {commit_ts}"
                 );
@@ -425,7 +425,7 @@ async fn read_primary_key(
     connection: &mut Connection,
     location: &ErrorLocation,
 ) -> Result<Vec<String>, Error> {
-    let read_error = Error::cannot("read the destination's primary key");
+    let read_error = Error::cannot("read the downstream's primary key");
     let query = definitions::index_parts(&location.schema, &location.table);
     let parts = connection.read(query).await.map_err(read_error)?;
     Ok(parts.into_iter().filter(|part| part.is_primary()).filter_map(|part| part.column).collect())

@@ -73,7 +73,7 @@ impl MarkedDdl {
                 Some("synced") => return Ok(true),
                 None | Some("cancelled" | "rollback done") => return Ok(false),
                 Some(state) => {
-                    tracing::info!(state, "waiting for a DDL that the destination has begun")
+                    tracing::info!(state, "waiting for a DDL that the downstream has begun")
                 }
             }
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -54,7 +54,7 @@ impl Destination<'_> {
         self.connection
             .read(query)
             .await
-            .map_err(Error::cannot("read a definition in the destination"))
+            .map_err(Error::cannot("read a definition in the downstream"))
     }
 
     async fn column_difference(&mut self, columns: &[&Column]) -> Result<Option<String>, Error> {

@@ -19,7 +19,7 @@ use crate::{Error, saved_tables};
 /// Error code: the name belongs to a view, which has no rows of its own.
 const NOT_A_TABLE: u32 = 1347;
 const VIEW_HAS_NAME: &str =
-    "a view has its name in the destination, so its rows go into the table of that view";
+    "a view has its name in the downstream, so its rows go into the table of that view";
 
 /// Call this before the intent of `ddl` is saved. `schema` is the checkpoint's database.
 pub(super) async fn protect(
@@ -40,7 +40,7 @@ pub(super) async fn protect(
                 } else if let Some(doubt) =
                     definition_doubt(connection, &table, kind, compares_bytes)
                         .await
-                        .map_err(Error::cannot("read a definition in the destination"))?
+                        .map_err(Error::cannot("read a definition in the downstream"))?
                 {
                     connection.doubts.add(doubt);
                 }

@@ -103,7 +103,7 @@ impl Job {
         }
         for table in &tables {
             let reason =
-                "the destination has not found a row in the partition where its values belong";
+                "the downstream has not found a row in the partition where its values belong";
             connection.doubts.add_at(table, DoubtCause::MisplacedRows, reason.to_owned());
         }
         self.run_with("tidb_txn_assertion_level = 'OFF'", connection, sink_tables).await

@@ -100,7 +100,7 @@ pub(crate) fn without_unplaced_rows<T>(
     if !has_no_partition || !connection.doubts.may_lack_rows(&location.schema, &location.table) {
         return None;
     }
-    let reason = "the destination has no partition for a row".to_owned();
+    let reason = "the downstream has no partition for a row".to_owned();
     connection.doubts.add_at(location, DoubtCause::MissingRows, reason);
     with_ignore(sql)
 }

@@ -173,7 +173,7 @@ async fn compare_keyless(
         {
             if differences.len() < MAX_DIFFERENCES {
                 differences.push(format!(
-                    "{}: the range deletes {} copies of this row, but the destination has {copies}",
+                    "{}: the range deletes {} copies of this row, but the downstream has {copies}",
                     describe(table, row, masks),
                     row.required_copies
                 ));
@@ -196,7 +196,7 @@ async fn compare_keyless(
             && differences.len() < MAX_DIFFERENCES
         {
             differences.push(format!(
-                "{}: the range inserts this row, but the destination already has it",
+                "{}: the range inserts this row, but the downstream already has it",
                 describe(table, row, masks)
             ));
         }

@@ -122,7 +122,7 @@ impl SourceCluster {
         if is_source.unwrap_or(is_relay_log) {
             let dropped = Dropped::since(&mut session, range.requested_range.through).await;
             let dropped = dropped.map_err(|error| {
-                tracing::warn!(%error, "cannot find out which tables the destination has dropped");
+                tracing::warn!(%error, "cannot find out which tables the downstream has dropped");
                 source_cluster_error()
             })?;
             source = Some(SourceCluster {

@@ -111,7 +111,7 @@ impl LiveDataCheck {
         session.close().await;
         if is_source.is_none() && in_place.is_none() {
             tracing::warn!(
-                "cannot find out whether the destination is the cluster that the binlogs come \
+                "cannot find out whether the downstream is the cluster that the binlogs come \
                  from; make sure that it is another one"
             );
         }

@@ -97,7 +97,7 @@ async fn tables_without_a_key_are_compared_by_their_copies() {
         .await;
         assert!(
             found.contains(
-                "(id = 2, v = b): the range deletes 2 copies of this row, but the destination has 1"
+                "(id = 2, v = b): the range deletes 2 copies of this row, but the downstream has 1"
             ),
             "{found}"
         );
@@ -107,7 +107,7 @@ async fn tables_without_a_key_are_compared_by_their_copies() {
         let most = || vec![insert(2, "b"), insert(3, "c"), insert(6, "f")];
         let found = differences(&server, &table(false), most(), false).await;
         assert!(
-            found.contains("the range inserts this row, but the destination already has it"),
+            found.contains("the range inserts this row, but the downstream already has it"),
             "{found}"
         );
         assert_eq!(differences(&server, &table(false), most(), true).await, "");

@@ -15,7 +15,7 @@ pub(super) async fn restore_command(
     let hosts = match session.read(definitions::pd_addresses()).await {
         Ok(hosts) => hosts,
         Err(error) => {
-            tracing::debug!(%error, "the destination does not say where its PD is");
+            tracing::debug!(%error, "the downstream does not say where its PD is");
             Vec::new()
         }
     };

@@ -109,7 +109,7 @@ async fn compare_tables(
     }
     if !missing.is_empty() {
         let why =
-            format!("the destination already has {}, but not {}", names(&found), names(&missing));
+            format!("the downstream already has {}, but not {}", names(&found), names(&missing));
         return Err(Error::NotLoaded { why });
     }
     let mut empty = Vec::new();
@@ -119,10 +119,10 @@ async fn compare_tables(
         }
     }
     if empty.is_empty() {
-        return Ok(Decision::AlreadyLoaded("the destination has all of them, with rows"));
+        return Ok(Decision::AlreadyLoaded("the downstream has all of them, with rows"));
     }
     Err(Error::NotLoaded {
-        why: format!("the destination has its tables, but without rows: {}", names(&empty)),
+        why: format!("the downstream has its tables, but without rows: {}", names(&empty)),
     })
 }
 

@@ -92,7 +92,7 @@ async fn load_and_restore(
             let why = format!(
                 "it is missing rows that the binlogs change, or has other values: {rows}. Was it \
                  made with --no-data, --where or --consistency none? Drop its databases in the \
-                 destination, and use a complete backup"
+                 downstream, and use a complete backup"
             );
             return Err(Error::CannotLoad { why });
         }

@@ -149,7 +149,7 @@ impl LoadPlan {
         match self.decision {
             Decision::Load => format!(
                 "loads the full backup {dir} first: {tables}, {files} with rows \
-                 ({size}). The destination needs about twice the size of the uncompressed files"
+                 ({size}). The downstream needs about twice the size of the uncompressed files"
             ),
             Decision::Resume => {
                 format!(
@@ -171,7 +171,7 @@ impl LoadPlan {
 /// Returns the error for a backup that only BR, TiDB's Backup & Restore tool, can load.
 async fn br_backup_error(path: &Path, settings: &RestoreSettings, session: &mut Session) -> Error {
     if !session.is_tidb() {
-        let why = "BR restores only into TiDB, and the destination is another server".to_owned();
+        let why = "BR restores only into TiDB, and the downstream is another server".to_owned();
         return Error::CannotLoad { why };
     }
     if !settings.range.renames.is_empty() {

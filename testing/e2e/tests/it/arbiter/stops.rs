@@ -127,7 +127,7 @@ async fn nothing_is_skipped_without_an_order() {
     server.apply(&topic, 50, &["-up.accept-gap=30-49"]);
 
     topic.send(&[insert_with(60, "missing", 6, Vec::new()), insert(70, 7)]);
-    server.fails(&topic, &[], 2, "table d.missing does not exist in the destination");
+    server.fails(&topic, &[], 2, "table d.missing does not exist in the downstream");
     server.apply(&topic, 70, &["-up.skip-commit-ts=60"]);
     assert_eq!(values(&server, "t"), "0,1,2,3,5,7");
 }
@@ -172,7 +172,7 @@ fn a_unique_key_that_the_source_drops_replaces_no_row() {
 
     // No message of this run lists the key, so an operator may have added it.
     topic.send(&[ddl(50, "TRUNCATE t"), add_key(60), insert(70, 2), insert(80, 2)]);
-    server.fails(&topic, &[], 2, "has the unique key k in the destination");
+    server.fails(&topic, &[], 2, "has the unique key k in the downstream");
     server.apply(&topic, 80, &["-down.extra-unique-keys=relax"]);
     assert_eq!(values(&server, "t"), "2,2");
 }

@@ -147,7 +147,7 @@ async fn a_destination_that_lost_its_checkpoint_stops_the_drainer() {
         assert!(
             drainer
                 .output()
-                .contains("the destination has no checkpoint, but this drainer has replicated")
+                .contains("the downstream has no checkpoint, but this drainer has replicated")
         );
         drainer = setup.start_drainer(&server, "", &from_now);
     }

@@ -187,7 +187,7 @@ fn a_comparison_gives_way_to_a_backup_and_keeps_its_snapshots_short() -> Result<
             backup.join().unwrap().with_context(|| replica.log())
         })?;
         if key.is_empty() {
-            replica.wait_for("the drainer waits for a lock in the destination")?;
+            replica.wait_for("the drainer waits for a lock in the downstream")?;
         } else {
             wait_for_rows(&replica, 30)?;
             let old = "SELECT COUNT(*) FROM information_schema.innodb_trx \

@@ -78,7 +78,7 @@ fn own_rows_stay_without_repair_even_if_the_table_states_are_lost() -> Result<()
     shop.replica.start(&[])?;
     expect_all(
         &shop.replica.ctl("compare -table shop.archive,crm.users", 3)?,
-        &["had rows in the destination before", "only with -repair", "-table crm.users`"],
+        &["had rows in the downstream before", "only with -repair", "-table crm.users`"],
     )?;
 
     shop.wait_for_saved_doubt("archive")?;

@@ -45,7 +45,7 @@ fn the_search_for_refused_rows_ends_and_later_batches_are_repaired() -> Result<(
     let output = replica.ctl("compare", 3)?;
     let repaired = format!("has repaired {} of", server.sql("SELECT COUNT(*) FROM d.t")?.trim());
     super::expect_all(&output, &["not repaired", &repaired])?;
-    replica.wait_for("the destination has refused 50 rows")?;
+    replica.wait_for("the downstream has refused 50 rows")?;
     assert_eq!(server.sql("SELECT COUNT(*) FROM d.t WHERE id = 9 OR id > 450")?, "151\n");
     Ok(())
 }

@@ -20,7 +20,7 @@ fn fail_to_recover(replica: &Replica) -> Result<String> {
     let pd_url = format!("http://127.0.0.1:{}", free_port());
     let drainer = Launch::with_pd(program("drainer"), &pd_url, path("data"));
     let mut drainer = drainer.path("-config", &path("drainer.toml")).start(&[])?;
-    drainer.wait_for_output("the destination may be inconsistent", PATIENCE)?;
+    drainer.wait_for_output("the downstream may be inconsistent", PATIENCE)?;
     ensure!(drainer.wait(PATIENCE)?.code() == Some(1));
     Ok(drainer.output())
 }

@@ -263,7 +263,7 @@ impl Case {
                 // The second run cannot tell whether the DDL's binlog precedes its start, and
                 // refuses before it writes.
                 _ if split == Some(range[0]) && text.contains("Unknown column") => {
-                    ensure!(text.contains("the destination is in use"), "{self}: {text}");
+                    ensure!(text.contains("the downstream is in use"), "{self}: {text}");
                     flag = Some(last_error(&text).to_owned());
                 }
                 _ => {

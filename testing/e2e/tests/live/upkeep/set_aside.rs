@@ -42,7 +42,7 @@ pub(crate) fn refused_tables(site: &mut Site) -> Result<()> {
             log.contains("in doubt: shop.codes") && !log.contains("in doubt: shop.log"),
             "{log}"
         );
-        ensure!(!log.contains("the destination is unavailable"), "{log}");
+        ensure!(!log.contains("the downstream is unavailable"), "{log}");
     }
     Ok(())
 }

@@ -175,7 +175,7 @@ fn take(rows: &mut Vec<NamedRow>, values: &NamedRow) -> bool {
 
 fn loss(what: &str, allowed: Fate) -> String {
     let how = if allowed == Fate::Stays { "unasked" } else { "and not saved" };
-    format!("{what} of the destination is removed {how}")
+    format!("{what} of the downstream is removed {how}")
 }
 
 fn shown(row: &NamedRow) -> String {

@@ -116,7 +116,7 @@ fn judge(servers: &mut Servers<'_>, text: &str) -> Result<Tally> {
         Some("into mariadb") => Some(servers.mariadb),
         Some("into tidb") => Some(servers.tidb.context("a TiDB needs a real cluster")?),
         Some("into sqlite") => None,
-        _ => return Err(anyhow!("the first line must name the destination")),
+        _ => return Err(anyhow!("the first line must name the downstream")),
     };
     let mut world = World::create(servers.cluster, server)?;
     let result = player::play(&mut world, lines);

@@ -52,7 +52,7 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
             "If an error has stopped it, its log says why. Remove the cause, such as a full disk. \
              Start it again. At a gap or a table in doubt, skip nothing: the log names the flag \
              that it needs. Only if it can never apply a change, {skip} lets it pass that \
-             commit_ts, and the destination is then missing the change. {if_gone}"
+             commit_ts, and the downstream is then missing the change. {if_gone}"
         );
         let severity = if lag > Some(LAG_PROBLEM) { Problem } else { Warning };
         findings.add(severity, "paused", format!("It is paused{behind}."), advice);
@@ -104,7 +104,7 @@ fn check_retention(
             entry.node_id
         );
         let advice = format!(
-            "Load a new full backup into its destination, and start it from there. {if_gone}"
+            "Load a new full backup into its downstream, and start it from there. {if_gone}"
         );
         findings.add(Problem, "purged", text, advice);
         return;
@@ -225,7 +225,7 @@ fn check_status(state: &State, status: &DrainerStatus, findings: &mut Findings<'
         let gaps = counted(status.accepted_gaps.len(), "gap");
         let skips = counted(status.skips.len(), "transaction");
         let text = format!(
-            "Operators have told it to skip {gaps} and {skips}, so its destination may differ."
+            "Operators have told it to skip {gaps} and {skips}, so its downstream may differ."
         );
         findings.add(
             Note,

@@ -7,8 +7,7 @@ use crate::health::finding::Findings;
 use crate::health::finding::Severity::{Note, Problem, Warning};
 use crate::health::state::{State, TidbNode};
 
-const NEW_BACKUP: &str =
-    "take a new full backup, and load it into the destinations of the drainers";
+const NEW_BACKUP: &str = "take a new full backup, and load it into the downstreams of the drainers";
 
 pub(super) fn check(state: &State, node: &TidbNode, findings: &mut Findings<'_>) {
     check_server(state, &node.server, findings);
