@@ -14,12 +14,22 @@ use std::io;
 use binlog_catalog::meta::MAX_GLOBAL_ID;
 use binlog_types::{CommitTs, RecordId};
 
-use crate::change::Change;
+use crate::change::{Change, Images};
 use crate::key_range::split_row_key;
 use crate::spool::{SortedRun, SpoolFile};
 
 /// The per-transaction memory overhead.
 const TRANSACTION_BYTES: usize = 256;
+
+/// Why the assembly cannot return its next change.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AssemblyError {
+    #[error(transparent)]
+    File(#[from] io::Error),
+    /// See [`Images::AMBIGUOUS`].
+    #[error("{0} wrote different values of a key in an unknown order")]
+    Ambiguous(RecordId),
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Assembly {
@@ -124,7 +134,7 @@ impl Assembly {
     }
 
     /// Removes the next change at or below `resolved`, in order of transactions, then of keys.
-    pub(crate) fn next(&mut self, resolved: CommitTs) -> io::Result<Option<Change>> {
+    pub(crate) fn next(&mut self, resolved: CommitTs) -> Result<Option<Change>, AssemblyError> {
         loop {
             let Some(mut change) = self.take_first(resolved)? else { return Ok(None) };
             // The same change may be in several runs.
@@ -133,6 +143,9 @@ impl Assembly {
                 && let Some(duplicate) = self.take_first_of_runs()?
             {
                 change.images.merge(duplicate.images);
+            }
+            if change.images.generation == Images::AMBIGUOUS {
+                return Err(AssemblyError::Ambiguous(change.transaction));
             }
             if !change.images.is_no_change() {
                 // A scan after the commit returns the same change without its generation.
@@ -207,12 +220,12 @@ mod tests {
     use binlog_types::StartTs;
 
     use super::*;
-    use crate::change::Images;
 
     fn change(commit_ts: u64, start_ts: u64, key: &str, new: Option<&str>) -> Change {
         let transaction =
             RecordId { commit_ts: CommitTs::new(commit_ts), start_ts: StartTs::new(start_ts) };
-        let images = Images { new: new.map(|new| new.as_bytes().into()), ..Images::default() };
+        let new = new.map(|new| new.as_bytes().into());
+        let images = Images { new, old: None, generation: Images::LATEST };
         Change { transaction, key: key.as_bytes().into(), images }
     }
 

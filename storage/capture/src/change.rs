@@ -23,12 +23,20 @@ pub struct Images {
     pub new: Option<Box<[u8]>>,
     /// The value before the change; `None` if there was none.
     pub old: Option<Box<[u8]>>,
-    /// The number of the flush that wrote `new`. Pipelined DML flushes its writes while the
-    /// statement runs, and can write a key in several flushes. 0 for other transactions.
+    /// Orders the versions of a key within one transaction. Pipelined DML flushes its writes while
+    /// the statement runs, and can write a key in several flushes. TiKV 8.4 to 8.5.3 sends the
+    /// number of the flush. Otherwise this is 0 if the order is unknown, and 1 if it is the order of
+    /// arrival.
     pub generation: u64,
 }
 
 impl Images {
+    /// The generation of a version that is at least as new as all that arrived before it.
+    pub(crate) const LATEST: u64 = 1;
+    /// The generation that results from merging different values in an unknown order. It survives
+    /// all further merges.
+    pub(crate) const AMBIGUOUS: u64 = u64::MAX;
+
     /// Combines two prewrites of one key and transaction, in whichever order they arrived. The new
     /// value is that of the higher generation, or of `self` on a tie.
     ///
@@ -36,6 +44,9 @@ impl Images {
     /// that an earlier flush has deleted: see `MutationType::Insert` in
     /// <https://github.com/tikv/tikv/blob/v8.5.0/src/storage/txn/actions/prewrite.rs#L170>.
     pub(crate) fn merge(&mut self, mut other: Images) {
+        if self.generation == 0 && other.generation == 0 && self.new != other.new {
+            self.generation = Self::AMBIGUOUS;
+        }
         if other.generation > self.generation {
             std::mem::swap(self, &mut other);
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use binlog_proto::errorpb;
 use binlog_types::{ClusterId, CommitTs, StartTs};
 
-use crate::assembly::Assembly;
+use crate::assembly::{Assembly, AssemblyError};
 use crate::change::Change;
 use crate::coverage::{Action, Coverage, EndReason, Region};
 use crate::error::Error;
@@ -177,9 +177,13 @@ impl ChangeFeed {
     /// key, so the changes of a transaction are contiguous.
     ///
     /// # Errors
-    /// If a temporary file cannot be read. Do not use this change feed any longer.
+    /// If a temporary file cannot be read, or the final value of a key is unknown. Do not use this
+    /// change feed any longer.
     pub fn next_change(&mut self, resolved: CommitTs) -> Result<Option<Change>, Error> {
-        self.assembly.next(resolved).map_err(|source| self.file_error(source))
+        self.assembly.next(resolved).map_err(|error| match error {
+            AssemblyError::File(source) => self.file_error(source),
+            AssemblyError::Ambiguous(transaction) => Error::AmbiguousWrites { transaction },
+        })
     }
 
     /// Also reads the changes above `after` in these new, sorted ranges. Their regions are

@@ -23,6 +23,16 @@ pub enum Error {
         /// The region's resolved timestamp.
         resolved: CommitTs,
     },
+    /// Two different prewrites of a key arrived in an unknown order. A new capture succeeds, because
+    /// it reads the committed value.
+    #[error(
+        "the transaction with {transaction} wrote a row twice while TiKV was scanning its region, \
+         so its final value is unknown. Capturing it again reads the committed value"
+    )]
+    AmbiguousWrites {
+        /// The transaction.
+        transaction: RecordId,
+    },
     /// TiKV sent something that this version does not know. It may be a change, so do not skip it.
     #[error(
         "region {region}: TiKV sent a change of an unknown kind (type {kind}, operation \

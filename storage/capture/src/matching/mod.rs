@@ -7,8 +7,9 @@
 //! ended, a commit or a rollback may therefore arrive before its prewrite.
 //!
 //! Pipelined DML can prewrite a key several times, and the scan's prewrite may arrive after a newer
-//! one. TiKV tags each with an increasing generation, which [`Images::merge`] uses to combine them,
-//! either here or, for spilled prewrites, in the assembly.
+//! one. [`Images::merge`] combines them by their generation, either here or, for spilled prewrites,
+//! in the assembly. If TiKV sends no generation, the order of two prewrites during the scan is
+//! unknown, and the capture has to scan again.
 //!
 //! The next subscription of a region receives all open prewrites again, so a `Matching` can be
 //! dropped with its subscription.
@@ -20,6 +21,7 @@
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::io;
 
@@ -91,6 +93,9 @@ pub(crate) struct Matching {
     /// Commits and rollbacks that wait for the end of the scan.
     early_commits: Vec<KeyCommit>,
     early_rollbacks: Vec<(StartTs, Box<[u8]>)>,
+    /// The keys that were committed during the scan without an old value. The scan may still show
+    /// that an earlier flush has deleted such a key, which makes the insert an update.
+    early_inserts: BTreeMap<StartTs, BTreeSet<Box<[u8]>>>,
 }
 
 impl Matching {
@@ -106,6 +111,7 @@ impl Matching {
             spooled: BTreeMap::new(),
             early_commits: Vec::new(),
             early_rollbacks: Vec::new(),
+            early_inserts: BTreeMap::new(),
         }
     }
 
@@ -135,7 +141,14 @@ impl Matching {
         let transaction = RecordId { commit_ts: CommitTs::new(row.commit_ts), start_ts };
         let key = row.key;
         match row.kind {
-            LogType::Prewrite => self.add_prewrite(start_ts, key.into(), images(row), assembly),
+            LogType::Prewrite => {
+                let is_inserted =
+                    self.early_inserts.get(&start_ts).is_some_and(|k| k.contains(key));
+                if is_inserted && !row.old_value.is_empty() {
+                    return Err(Mismatch::AmbiguousPrewrite);
+                }
+                self.add_prewrite(start_ts, key.into(), self.images(row), assembly)
+            }
             LogType::Commit => {
                 if !self.commit(transaction, key, row.operation, assembly)? {
                     if !self.is_scanning {
@@ -164,7 +177,7 @@ impl Matching {
             }
             LogType::Committed => {
                 if self.is_new(transaction)? {
-                    assembly.add(Change { transaction, key: key.into(), images: images(row) });
+                    assembly.add(Change { transaction, key: key.into(), images: self.images(row) });
                 }
                 Ok(())
             }
@@ -183,6 +196,7 @@ impl Matching {
     /// Ends the incremental scan, and matches the commits that arrived before their prewrites.
     pub(crate) fn end_scan(&mut self, assembly: &mut Assembly) -> Result<(), Mismatch> {
         self.is_scanning = false;
+        self.early_inserts.clear();
         let mut unmatched = Vec::new();
         for commit in std::mem::take(&mut self.early_commits) {
             if !self.commit(commit.transaction, &commit.key, commit.op, assembly)? {
@@ -289,6 +303,9 @@ impl Matching {
             return Ok(false);
         }
         if self.is_new(transaction)? {
+            if self.is_scanning && images.old.is_none() {
+                self.early_inserts.entry(start_ts).or_default().insert(key.clone());
+            }
             assembly.add(Change { transaction, key, images });
         }
         Ok(true)
@@ -345,12 +362,14 @@ impl Matching {
         }
         Ok(transaction.commit_ts > self.after)
     }
-}
 
-fn images(row: &Row<'_>) -> Images {
-    let old = (!row.old_value.is_empty()).then(|| Box::from(row.old_value));
-    let new = (row.operation != OpType::Delete).then(|| Box::from(row.value));
-    Images { new, old, generation: row.generation }
+    fn images(&self, row: &Row<'_>) -> Images {
+        let old = (!row.old_value.is_empty()).then(|| Box::from(row.old_value));
+        let new = (row.operation != OpType::Delete).then(|| Box::from(row.value));
+        let is_latest = row.kind == LogType::Committed || !self.is_scanning;
+        let generation = row.generation.max(if is_latest { Images::LATEST } else { 0 });
+        Images { new, old, generation }
+    }
 }
 
 /// Whether these are the images of a repeated prewrite without its value. TiDB writes no empty

@@ -1,6 +1,7 @@
 //! Rows in all orders in which TiKV can send them.
 
 use super::*;
+use crate::assembly::AssemblyError;
 
 type Row = crate::message::Row<'static>;
 
@@ -208,6 +209,57 @@ fn the_last_flush_of_pipelined_dml_wins_wherever_the_scan_puts_the_first() {
                     Ok(vec![(20, "last".to_owned())]),
                     "first flush at {place}, scanned {scan_length}, spooled from {number}"
                 );
+            }
+        }
+    }
+}
+
+/// Returns the changes, or `None` if the capture asks for another scan.
+fn run_or_rescan(scan: &[Row], live: &[Row], spill_before: usize) -> Option<Vec<Images>> {
+    let mut matching = Matching::new(CommitTs::new(10));
+    let mut assembly = Assembly::default();
+    let mut file = SpoolFile::create(&std::env::temp_dir()).unwrap();
+    let rows = scan.iter().map(Some).chain([None]).chain(live.iter().map(Some));
+    for (at, row) in rows.enumerate() {
+        if spill_before & (1 << at) != 0 {
+            matching.spool_largest(&mut file).unwrap();
+        }
+        let added = match row {
+            Some(row) => matching.add(row, &mut assembly),
+            None => matching.end_scan(&mut assembly),
+        };
+        added.inspect_err(|error| assert_eq!(*error, Mismatch::AmbiguousPrewrite)).ok()?;
+    }
+    let changes = std::iter::from_fn(|| assembly.next(CommitTs::MAX).transpose());
+    let images = changes.map(|change| change.map(|change| change.images));
+    let images: Result<_, _> = images.collect();
+    images.inspect_err(|error| assert!(matches!(error, AssemblyError::Ambiguous(_)))).ok()
+}
+
+/// TiKV 8.5.4 no longer sends generations: <https://github.com/tikv/tikv/pull/19084>.
+#[test]
+fn pipelined_dml_without_generations_is_exact_or_scanned_again() {
+    let inserted = Row { old_value: b"", ..prewrite(12, Some("last")) };
+    let histories = [
+        (prewrite(12, Some("first")), vec![prewrite(12, Some("last"))]),
+        (prewrite(12, None), vec![inserted.clone()]),
+        (prewrite(12, Some("first")), vec![prewrite(12, None), inserted]),
+    ];
+    let exact =
+        [Images { new: Some((*b"last").into()), old: Some((*b"old").into()), generation: 0 }];
+    for (scanned, later) in histories {
+        for place in 0..=later.len() + 1 {
+            let mut rows = [&later[..], &[commit(12, 20)]].concat();
+            rows.insert(place, scanned.clone());
+            for scan_length in place + 1..=rows.len() {
+                let (scan, live) = rows.split_at(scan_length);
+                for spills in 0..2 << rows.len() {
+                    let context = format!("scan {scan:?}, live {live:?}, spills {spills:b}");
+                    match run_or_rescan(scan, live, spills) {
+                        Some(images) => assert_eq!(images, exact, "{context}"),
+                        None => assert!(scan_length > 1, "a needless scan: {context}"),
+                    }
+                }
             }
         }
     }
