@@ -58,4 +58,4 @@ pub use message::FeedMessage;
 pub use recorder::Batch;
 pub use schema::Reach;
 pub use store_stream::{Method, StoreStream};
-pub use stores::check_stores;
+pub use stores::{CrashRisk, check_stores};

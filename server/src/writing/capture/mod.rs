@@ -12,7 +12,7 @@ pub(crate) mod tables;
 
 use std::time::Duration;
 
-use binlog_capture::{BatchWriter, Capture, MemoryLimit, everything};
+use binlog_capture::{BatchWriter, Capture, CrashRisk, MemoryLimit, everything};
 use binlog_cluster::{NodeState, PdClient};
 use binlog_types::{CommitTs, Range, utc};
 use tokio::time::{Instant, sleep, timeout};
@@ -47,6 +47,7 @@ enum Failure {
 pub(crate) async fn run(context: SharedContext, pd: PdClient, settings: CaptureSettings) {
     let mut safe_point = SafePoint::new(pd.clone(), context.node.id(), settings.gc_ttl);
     let keep_capturing = async {
+        CrashRisk::warn(&pd).await;
         loop {
             let Err(failure) = capture(&context, &pd, &mut safe_point).await else { continue };
             let failure = tables::with_way_out(&context, failure.to_string());

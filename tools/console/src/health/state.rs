@@ -35,6 +35,8 @@ pub struct State {
     pub hold: Option<Hold>,
     /// This program's own certificate files, and when each expires.
     pub certificate_files: Vec<(String, Ts)>,
+    /// A TiKV store that capturing can crash.
+    pub crash_risk: Option<binlog_capture::CrashRisk>,
     /// The running TiDB servers.
     pub tidb: Vec<TidbNode>,
     /// The pumps that are not offline.

@@ -13,6 +13,7 @@ mod tidb;
 
 use std::time::Duration;
 
+use binlog_capture::CrashRisk;
 use binlog_cli::{cluster_flags, pd_addresses};
 use binlog_cluster::{
     EmbeddedCluster, NodeKind, NodeState, NodeStatus, Oracle, Registry, TidbServer,
@@ -72,7 +73,11 @@ impl Doctor {
         let addresses = pd_addresses(self.pd_urls());
         let hosts = addresses.split_terminator(',');
         let pd = join_all(hosts.map(|host| asker.ask(host, "/version", |_| async { Ok(()) })));
-        let (oracle, pd, mut state) = join!(oracle, pd, self.ask_nodes(tables));
+        let crash_risk = asker.deadline.limit(self.ask_crash_risk());
+        let (oracle, pd, crash_risk, mut state) =
+            join!(oracle, pd, crash_risk, self.ask_nodes(tables));
+        // The oracle's check reports a PD that does not answer.
+        state.crash_risk = crash_risk.unwrap_or_default();
         if let Ok(oracle) = &oracle {
             state.now = Ts::compose(
                 state.now.physical().saturating_add_signed(oracle.clock.ahead_millis),
@@ -127,6 +132,14 @@ impl Doctor {
             cluster,
             clock: clock_offset(millis..millis + 1, sent..self.clock.unix_millis()),
         })
+    }
+
+    async fn ask_crash_risk(&self) -> Result<Option<CrashRisk>, Failure> {
+        if self.is_embedded() {
+            return Ok(None);
+        }
+        let pd = self.cluster.pd().await.map_err(Failure::other)?;
+        CrashRisk::of_cluster(&pd).await.map_err(Failure::other)
     }
 
     async fn ask_nodes(&self, earlier_tables: ExistingTables) -> State {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use binlog_capture::CrashRisk;
+
 use super::server::{check_certificate, check_clock, check_server, tls_advice};
 use crate::health::failure::Cause;
 use crate::health::finding::Severity::{Note, Problem, Warning};
@@ -80,6 +82,10 @@ pub(super) fn check(state: &State, restore: &Restore, all: &mut Vec<Finding>) {
                 state.command("binlogctl release")
             ),
         );
+    }
+    // Only a note, because the doctor cannot see whether the workaround is in place.
+    if let Some(risk) = state.crash_risk.as_ref().filter(|_| state.captures()) {
+        findings.add(Note, "tikv-version", risk.to_string(), CrashRisk::ADVICE);
     }
     check_versions(state, findings);
 }
