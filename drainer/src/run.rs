@@ -156,7 +156,7 @@ impl Drainer {
             %addr,
             cluster = %context.cluster.id,
             downstream = ?context.settings.destination,
-            checkpoint = ?opened.checkpoint,
+            checkpoint = opened.checkpoint.map(|checkpoint| checkpoint.commit_ts.raw()),
             "drainer starts"
         );
         let stop_serving = CancellationToken::new();

@@ -97,8 +97,8 @@ pub(crate) async fn record_timestamp(context: &SharedContext, ts: Ts) {
         let seconds = (skipped.through.ts().physical() - skipped.after.ts().physical()) / 1000;
         tracing::info!(
             from = %skipped.after, to = %skipped.through, seconds,
-            "time has passed in which this pump did not run, or a clock has jumped; GC does not \
-             count that time as age of the binlogs"
+            "GC does not count this interval toward the age of the binlogs. This is normal after a \
+             restart; otherwise the pump was suspended, or a clock has jumped"
         );
         // GC has deleted everything below the safe point, so forget the intervals there.
         let safe_point = context.history.safe_point();

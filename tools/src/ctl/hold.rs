@@ -197,13 +197,13 @@ pub(super) async fn release(
         report.next_steps.push("To end their holds, too:".to_owned());
         report.next_steps.push(format!("  binlogctl release -force {}", cluster_flags(config)));
     } else {
-        report.done.push("Pumps delete old binlogs again.".to_owned());
+        report.done.push("Pump GC has resumed.".to_owned());
     }
     match release_old_versions(config, &hold, now).await {
         Ok(true) => {
             report.done.push(
-                "TiKV deletes old versions again. After `reparo -from tikv://`, it still waits 30 \
-                 minutes."
+                "TiKV's GC has resumed, but reparo's own safe points last up to 30 minutes after \
+                 its last run."
                     .to_owned(),
             );
             if !config.force {

@@ -40,6 +40,7 @@ fn the_doctor_names_the_tables_of_no_pump_and_of_one() {
 
     let report = binlogctl(&system, &["doctor", "-timeout=1m"]);
     assert!(report.contains("The binlogs are complete from"), "{report}");
+    assert!(report.contains("Older tables also need a full backup"), "{report}");
     // The fake TiKV reports version 8.5.0.
     assert!(report.contains("can crash while its changes are captured"), "{report}");
     system.wait_for_pump_output(0, "Upgrade TiKV to 8.5.4 or later").unwrap();

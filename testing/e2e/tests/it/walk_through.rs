@@ -125,6 +125,6 @@ async fn rows_come_back_with_the_commands_of_the_recovery_pages() -> Result<()> 
     manual.run("restore", "reparo restore", "")?;
     manual.run("restore", "reparo check", "the downstream is as it should be")?;
     assert!(!has_lost_rows(&restored));
-    manual.run("by-hand", "binlogctl release", "Pumps delete old binlogs again")?;
+    manual.run("by-hand", "binlogctl release", "Pump GC has resumed")?;
     manual.expect_done(&["by-hand"])
 }

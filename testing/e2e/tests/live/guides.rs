@@ -157,7 +157,7 @@ impl Reader {
         self.manual.replace("2026-11-24 00:00 UTC", self.source.now()?);
         self.manual.run("parquet", "-start", "")?;
         self.manual.run("commands", "reparo actions", "-by-column")?;
-        self.manual.run("by-hand", "release", "Pumps delete old binlogs again")?;
+        self.manual.run("by-hand", "release", "Pump GC has resumed")?;
         self.manual.run("commands", "binlogctl actions", "hold").map(drop)
     }
 

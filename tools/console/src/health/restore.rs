@@ -72,7 +72,10 @@ impl Restore {
             let after = time_text(after);
             let through = time_text(through);
             let length = duration_text(length);
-            format!("The binlogs are complete from {after} to {through} ({length}).")
+            format!(
+                "The binlogs are complete from {after} to {through} ({length}). Older tables also \
+                 need a full backup, or -live."
+            )
         };
         let mut restore = Restore { verdict: Verdict::Yes, text, range: Some(*newest) };
         if restorable.omits_older_ranges || !older.is_empty() {
