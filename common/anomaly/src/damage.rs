@@ -70,7 +70,7 @@ impl Damage {
         let merge = "move the old rows in, unless newer rows have their keys";
         match self {
             Damage::Dropped => "create it again, with all that it had".to_owned(),
-            Damage::Truncated => format!("raise its counter, and {merge}"),
+            Damage::Truncated => format!("advance its AUTO_INCREMENT, and {merge}"),
             Damage::TruncatedPartitions(_) => merge.to_owned(),
             Damage::DroppedPartitions(names) => {
                 format!("add the partitions {}, and {merge}", names.join(", "))

@@ -118,8 +118,9 @@ impl FoundCopy {
     /// Describes the copy's state and its expiry.
     pub fn describe(&self) -> String {
         let end = self.kept_until.filter(|_| self.is_complete());
-        let end =
-            end.map(|end| format!(", and stays until {} unless room runs out", local_time(end)));
+        let end = end.map(|end| {
+            format!(", and stays until {} unless -save-dropped runs out of space", local_time(end))
+        });
         format!("{} {}{}", self.name(), describe_state(&self.header), end.unwrap_or_default())
     }
 

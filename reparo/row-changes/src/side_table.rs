@@ -68,7 +68,7 @@ impl RowState {
     pub fn reason(self) -> &'static str {
         match self {
             Self::Waiting => "the live table is missing their rows, or these keep changing",
-            Self::Conflict => "a newer row or value is in their place",
+            Self::Conflict => "they conflict with newer rows or values",
             Self::Held => "later changes of these rows, or of their parents, are in their way",
             Self::Refused => "the live table cannot store them unchanged",
             Self::Deleted | Self::Reused => "their rows were deleted since",

@@ -65,7 +65,7 @@ impl fmt::Display for Deadline {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let condition = match self {
             Deadline::Binlogs(_) => "or as long as the pumps keep the binlogs",
-            Deadline::SavedCopy(_) => "from a saved copy, unless room runs out",
+            Deadline::SavedCopy(_) => "from a saved copy, unless -save-dropped runs out of space",
             Deadline::Tikv(_) => "while TiKV has the old rows",
             Deadline::Passed => {
                 return f.write_str("TiKV has deleted the old rows, so this may need -full-backup");

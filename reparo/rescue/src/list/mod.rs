@@ -155,7 +155,7 @@ impl Listing {
         if !self.is_of_a_text && shown.is_none() {
             if !reader.settings.has_selection {
                 self.notes.push(
-                    "This list has only what stands out. -find TEXT finds any change by a value, \
+                    "Only unusual activity is listed. -find TEXT finds any change by a value, \
                      such as a name. With -db, -table or -start, the list has all transactions."
                         .to_owned(),
                 );
@@ -471,8 +471,8 @@ impl fmt::Display for Listing {
             ),
             open if self.is_of_a_text => write!(
                 f,
-                "{open} change(s) with this text {range}, newest first. Each command shows all \
-                 that belongs to its change, and asks."
+                "{open} change(s) with this text {range}, newest first. Each command shows its \
+                 plan and asks for confirmation."
             ),
             0 if self.groups.iter().any(Entry::is_open) => write!(
                 f,
@@ -481,8 +481,9 @@ impl fmt::Display for Listing {
             0 => write!(f, "No open incident {range}. An earlier -start searches further back."),
             open => write!(
                 f,
-                "{open} open incident(s) {range}. Each command shows its plan, and asks. Any \
-                 order works, and so do several ids with commas. -db and -table choose a part."
+                "{open} open incident(s) {range}. Each command shows its plan and asks for \
+                 confirmation. Run them in any order, or join their IDs with commas. -db and -table \
+                 select a part."
             ),
         }
     }

@@ -274,11 +274,13 @@ impl Preview {
         }
         if let rows @ 1.. = tally.left {
             let rows = counted(rows, "row");
-            lines.push(format!("Conflicts: it will leave {rows}, and save the old values"));
+            lines.push(format!(
+                "Conflicts: {rows} will be skipped in all columns. The old values are saved"
+            ));
             lines.extend(tally.samples(cluster.settings.is_verbose).cloned().map(indented));
-            let extent = if tally.writes() > 0 { "only in part" } else { "no further" };
+            let extent = if tally.writes() > 0 { "only partially" } else { "no further" };
             lines.extend(
-                ddls.is_empty().then(|| format!("  so its transactions would return {extent}")),
+                ddls.is_empty().then(|| format!("  so the incident would be reverted {extent}")),
             );
         }
         let suspects = tally.suspects.iter();

@@ -132,7 +132,8 @@ impl Verdict {
         self.questions.columns.keep_newer.extend(tally.questions.keep_newer.clone());
         self.questions.columns.of_deleted_rows.extend(tally.questions.of_deleted_rows.clone());
         if let rows @ 1.. = tally.left {
-            let first = format!("{rows} rows have changed since, or cannot return");
+            let first =
+                format!("skipped {} in all columns, because of conflicts", counted(rows, "row"));
             let text = |is_verbose, why: &str| {
                 let query = query.map(|query| format!("{why}: {query}")).unwrap_or_default();
                 // The questions name the columns of the conflicts.
@@ -140,8 +141,8 @@ impl Verdict {
                 let samples = samples.filter(|_| is_verbose || tally.unanswerable > 0);
                 samples.fold(first.clone() + &query, |text, sample| text + "\n  " + sample)
             };
-            let full = text(true, ". This shows why, with their values");
-            self.add_difference(full, vec![text(false, ". This shows why")]);
+            let full = text(true, ". For the reasons and the values, run");
+            self.add_difference(full, vec![text(false, ". For the reasons, run")]);
         }
     }
 

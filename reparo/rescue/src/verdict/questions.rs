@@ -158,8 +158,8 @@ impl Questions {
         }
         if !self.new_ids.is_empty() {
             lines.push(
-                "May old rows get new ids where newer rows have taken theirs? References \
-                 without a foreign key would keep the old ids. Then run:"
+                "To restore the conflicting rows with new IDs (references without a foreign key \
+                 keep the old IDs):"
                     .to_owned(),
             );
             lines.push(self.command_with("-new-ids", &self.new_ids));

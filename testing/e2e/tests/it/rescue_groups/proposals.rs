@@ -104,7 +104,7 @@ fn a_dismissal_closes_the_incident() -> Result<()> {
     for command in [&dismiss, &command] {
         let verdict = site.run(command, 0)?;
         assert!(
-            verdict.contains("DISMISSED: 1 rows") && !verdict.contains("is undone"),
+            verdict.contains("DISMISSED: skipped 1 row ") && !verdict.contains("is undone"),
             "{verdict}"
         );
     }

@@ -110,7 +110,7 @@ pub(super) fn later_shift_of_keys(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, tables, "UPDATE t SET v = 0")?;
     let command = case.newest("")? + " -yes";
     case.sql("UPDATE t SET id = id + 1 ORDER BY id DESC")?;
-    case.run(&command, 1, "100 rows have changed since")?;
+    case.run(&command, 1, "skipped 100 rows in all columns")?;
     case.expect("SELECT SUM(v NOT IN (0, w)) FROM t", "0")
 }
 

@@ -105,7 +105,10 @@ pub(super) fn taken_path(site: &mut Site) -> Result<()> {
         1,
         "shop.p (id = 1): shop.p (id = 7) has its value in the unique key by_path",
     )?;
-    ensure!(case.user.transcript.contains("would return only in part"), case.user.transcript);
+    ensure!(
+        case.user.transcript.contains("would be reverted only partially"),
+        case.user.transcript
+    );
     case.run(&format!("{command} -yes"), 1, "42 rows came back in this run, and 61 are left")?;
     case.expect("UPDATE p SET path = 'z' WHERE id = 7; SELECT MIN(p) FROM c", "2")?;
     case.run(&format!("{command} -yes"), 0, "The incident is undone: 61 rows")
