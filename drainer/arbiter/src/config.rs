@@ -84,7 +84,7 @@ binlog_cli::settings! {
             worker_count: usize = integer("N").default("16"),
             /// Rows in a statement. If many rows wait, statements get longer.
             batch_size: usize = integer("N").default("64"),
-            /// What to do with a unique key that the downstream has, but the source does not:
+            /// What to do with a unique key that the downstream has, but the upstream does not:
             /// stop, make it an ordinary index (relax), or keep it, and let a row replace those
             /// that it conflicts with.
             extra_unique_keys: ExtraUniqueKeys = text("stop|relax|keep").default("stop"),

@@ -1,5 +1,5 @@
 //! Finds the unique indexes that exist only downstream. A REPLACE would silently delete rows that
-//! collide on them: see "Unique indexes of the destination" in docs/design/applying.md.
+//! collide on them: see "Downstream-only unique indexes" in docs/design/applying.md.
 
 use binlog_catalog::meta::partial_unique_indexes;
 use binlog_catalog::names::SqlName as _;

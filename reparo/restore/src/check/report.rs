@@ -63,7 +63,7 @@ impl ProveReport {
                 "THE DESTINATION MAY DIFFER from the source: the binlogs do not have all rows of \
                  the tables IN DOUBT"
             }
-            (false, false) => "the downstream is as it should be",
+            (false, false) => "the destination is as it should be",
         };
         match self.uncompared_rows {
             0 => verdict.to_owned(),

@@ -16,7 +16,7 @@ async fn replayed(fixture: &str) -> System {
 }
 
 fn holds(proof: &str) -> bool {
-    proof.lines().any(|line| line.starts_with("the downstream is as it should be"))
+    proof.lines().any(|line| line.starts_with("the destination is as it should be"))
 }
 
 #[tokio::test(flavor = "multi_thread")]

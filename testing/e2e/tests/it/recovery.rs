@@ -70,7 +70,7 @@ async fn point_in_time_recovery_as_in_the_documentation() {
     };
     let proved = |output: &str, times: usize| {
         assert_eq!(
-            output.matches("the downstream is as it should be\n").count(),
+            output.matches("the destination is as it should be\n").count(),
             times,
             "{output}"
         );

@@ -1,5 +1,5 @@
 //! Kills the drainer and the source while transactions are half applied. The relay log must repair
-//! the destination.
+//! the downstream.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -52,14 +52,14 @@ fn recover(server: &SqlServer, relay_dir: &Path, pd_url: &str) -> u64 {
     let mut drainer = drainer.path("-config", &config).start(&[("TZ", "UTC")]).unwrap();
     drainer.wait_for_output("start drainer...", LIMIT).unwrap();
     let started = Instant::now();
-    drainer.wait_for_output("the source cluster is gone", LIMIT).unwrap();
+    drainer.wait_for_output("the upstream cluster is gone", LIMIT).unwrap();
     assert!(started.elapsed() < Duration::from_secs(10), "{}", drainer.output());
     assert_eq!(drainer.wait(LIMIT).unwrap().code(), Some(3), "{}", drainer.output());
     let point = checkpoint(server).unwrap();
     let output = drainer.output();
     assert!(
         is_consistent(server)
-            && output.contains(&format!("equals the source at commit_ts {point} (")),
+            && output.contains(&format!("equals the upstream at commit_ts {point} (")),
         "{output}"
     );
     point

@@ -123,7 +123,7 @@ async fn rows_come_back_with_the_commands_of_the_recovery_pages() -> Result<()> 
     // Later, somebody drops two databases.
     replayer.run(first_drop..replayer.len(), Some(&system.cluster)).await?;
     manual.run("restore", "reparo restore", "")?;
-    manual.run("restore", "reparo check", "the downstream is as it should be")?;
+    manual.run("restore", "reparo check", "the destination is as it should be")?;
     assert!(!has_lost_rows(&restored));
     manual.run("by-hand", "binlogctl release", "Pump GC has resumed")?;
     manual.expect_done(&["by-hand"])

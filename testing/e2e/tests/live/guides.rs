@@ -168,7 +168,7 @@ impl Reader {
         manual.run("backups", "window", "monday")?;
         manual.run("restore", "-into mysql://root@10.0.0.9", "")?;
         expect_orders(*mysql)?;
-        manual.run("restore", "check", "the downstream is as it should be")?;
+        manual.run("restore", "check", "the destination is as it should be")?;
         manual.run("output", "check", "true")?;
         drop_databases(mysql)?;
 
@@ -336,7 +336,7 @@ impl Reader {
 
         drainer.kill9();
         source.kill9(TidbPart::Pd);
-        let mut drainer = manual.start("relay-log", "drainer", "the source cluster is gone")?;
+        let mut drainer = manual.start("relay-log", "drainer", "the upstream cluster is gone")?;
         ensure!(drainer.wait(PATIENCE)?.code() == Some(3), "{}", drainer.output());
         Ok(())
     }

@@ -68,10 +68,10 @@ fn each_wrong_row_is_found_whatever_the_order_of_the_keys() -> Result<()> {
         let output = replica.ctl("compare", 3)?;
         let lines: Vec<&str> = output.lines().map(str::trim).collect();
         let expected = [
-            "destination 601|extra: id = -1|missing: id = 256|changed: id = 257|extra: id = 601|",
-            "destination 6599|extra: id = 5|missing: id = 10000|missing: id = 6000000|extra: ",
-            "destination 600|changed: k = 'B', n = 2|missing: k = 'a', n = 599|extra: k = 'A', ",
-            "destination 2|extra: id = 1|",
+            "downstream 601|extra: id = -1|missing: id = 256|changed: id = 257|extra: id = 601|",
+            "downstream 6599|extra: id = 5|missing: id = 10000|missing: id = 6000000|extra: ",
+            "downstream 600|changed: k = 'B', n = 2|missing: k = 'a', n = 599|extra: k = 'A', ",
+            "downstream 2|extra: id = 1|",
             "column `e` has other members",
         ];
         expect_all(&lines.join("|"), &expected)?;
