@@ -302,7 +302,9 @@ fn an_outdated_table_is_no_doubt_until_a_new_one_gets_its_name() {
     let frozen = include_str!("../../../../testdata/formats/doubts-1-outdated.json");
     let doubts = Doubts::default();
     doubts.mark_outdated(doubt("a", DoubtCause::Outdated));
-    assert_eq!(store::parse(frozen).unwrap(), *lock(&doubts.0.list));
+    // The reason is prose, and the frozen file uses the earlier terms.
+    let frozen = frozen.replace("destination", "downstream").replace("source", "upstream");
+    assert_eq!(store::parse(&frozen).unwrap(), *lock(&doubts.0.list));
     assert!(!doubts.may_have_misplaced_rows("d", "a"));
 
     doubts.follow(&ddl(20, vec![SchemaChange::CreateTable(table(2, "b"))]));
