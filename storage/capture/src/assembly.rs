@@ -270,6 +270,27 @@ mod tests {
     }
 
     #[test]
+    fn a_redelivered_change_supplies_the_old_value() {
+        for spills in [false, true] {
+            let mut assembly = Assembly::default();
+            let mut file = SpoolFile::create(&std::env::temp_dir()).unwrap();
+            let mut insert = change(9, 5, "a", Some("new"));
+            insert.images.generation = 0;
+            let mut update = insert.clone();
+            update.images.old = Some((*b"old").into());
+            if spills {
+                assembly.add(update.clone());
+                assembly.spool(&mut file).unwrap();
+                assembly.add(insert);
+            } else {
+                assembly.add(insert);
+                assembly.add(update.clone());
+            }
+            assert_eq!(assembly.next(CommitTs::MAX).unwrap(), Some(update));
+        }
+    }
+
+    #[test]
     fn the_last_images_count() {
         let mut assembly = Assembly::default();
         let mut file = SpoolFile::create(&std::env::temp_dir()).unwrap();

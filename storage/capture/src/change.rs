@@ -50,7 +50,7 @@ impl Images {
         if other.generation > self.generation {
             std::mem::swap(self, &mut other);
         }
-        if self.generation > 0 && self.old.is_none() {
+        if self.old.is_none() {
             self.old = other.old;
         }
     }

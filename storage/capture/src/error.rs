@@ -27,7 +27,7 @@ pub enum Error {
     /// it reads the committed value.
     #[error(
         "the transaction with {transaction} wrote a row twice while TiKV was scanning its region, \
-         so its final value is unknown. Capturing it again reads the committed value"
+         so its final value is unknown. A pump retries by itself; run any other command again"
     )]
     AmbiguousWrites {
         /// The transaction.

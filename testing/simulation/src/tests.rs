@@ -112,6 +112,7 @@ fn binlogs_arrive_once_and_in_order_whatever_fails() {
 fn captured_changes_arrive_once_and_in_order_whatever_fails() {
     let situations = [
         "a replica loses records that were not flushed",
+        "a replica restarts its capture after ambiguous prewrites",
         "a replica reports a gap",
         "all replicas have a gap",
         "a drainer crashes while it applies",

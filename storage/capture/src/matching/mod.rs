@@ -41,8 +41,8 @@ pub(crate) enum Mismatch {
     /// whole change.
     #[error("a commit arrived without its prewrite")]
     MissingPrewrite,
-    /// Two prewrites have the same generation and different values. During a scan, their order is
-    /// unknown.
+    /// During a scan, two different prewrites of a key have the same generation, so their order is
+    /// unknown, or the first of them has already been committed.
     #[error("two different prewrites of a row arrived during the scan")]
     AmbiguousPrewrite,
     /// TiKV sent a commit at or below the resolved timestamp.

@@ -31,7 +31,9 @@ pub(crate) struct Capture {
 
 impl Capture {
     pub(crate) fn new(scheduler: &mut Scheduler) -> Self {
-        let cluster = Cluster::new(1..=2, scheduler);
+        let mut cluster = Cluster::new(1..=2, scheduler);
+        // Half of the schedules with pipelined DML have no generations.
+        cluster.tikv.transactions.sends_generations = scheduler.seed % 4 != 3;
         let replicas = cluster.subscribers.iter().map(|_| Replica::new()).collect();
         scheduler.after(Duration::ZERO, Event::CaptureStep);
         Capture { cluster, replicas, steps: 0 }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use binlog_capture::{Change, ChangeFeed};
+use binlog_capture::{Change, ChangeFeed, Error};
 use binlog_types::{CommitTs, Gap, GapReason, Range, RecordId};
 
 use super::subscriber::Subscriber;
@@ -78,18 +78,30 @@ impl Replica {
         if scheduler.chance(0.3) {
             subscriber.act(tikv, scheduler);
         }
-        if scheduler.chance(0.1) {
-            self.record(&mut subscriber.client, tikv, scheduler);
+        if scheduler.chance(0.1)
+            && let Err(error) = self.record(&mut subscriber.client, tikv, scheduler)
+        {
+            let is_ambiguous = matches!(error, Error::AmbiguousWrites { .. });
+            assert!(is_ambiguous && !tikv.transactions.sends_generations, "{error}");
+            scheduler.reach("a replica restarts its capture after ambiguous prewrites");
+            subscriber.disconnect();
+            subscriber.begin(tikv.ranges.clone(), self.log.watermark);
         }
         subscriber.work(tikv, scheduler, || self.flushed_through = self.log.watermark)
     }
 
     /// Takes the client's changes, compares them with those of TiKV, and stores them as records.
-    fn record(&mut self, client: &mut ChangeFeed, tikv: &Tikv, scheduler: &mut Scheduler) {
+    fn record(
+        &mut self,
+        client: &mut ChangeFeed,
+        tikv: &Tikv,
+        scheduler: &mut Scheduler,
+    ) -> Result<(), Error> {
         let range = Range { after: self.log.watermark, through: client.resolved() };
         assert!(range.after <= range.through, "the resolved timestamp goes back: {range}");
         let changes: Vec<Change> =
-            std::iter::from_fn(|| client.next_change(range.through).unwrap()).collect();
+            std::iter::from_fn(|| client.next_change(range.through).transpose())
+                .collect::<Result<_, _>>()?;
         let returned: Vec<_> = changes
             .iter()
             .map(|change| (&change.transaction, &change.key, &change.images))
@@ -115,5 +127,6 @@ impl Replica {
             scheduler.note(|| format!("captured {} changes in {range}", changes.len()));
         }
         self.log.watermark = range.through;
+        Ok(())
     }
 }

@@ -86,6 +86,8 @@ pub(crate) struct Transactions {
     max_ts: u64,
     keys: BTreeMap<Key, Versions>,
     running: BTreeMap<u64, Transaction>,
+    /// Whether prewrites have the number of their flush, as in TiKV 8.4 to 8.5.3.
+    pub(crate) sends_generations: bool,
     /// All committed changes that have an effect.
     pub(crate) committed: BTreeMap<RecordId, BTreeMap<Box<[u8]>, Images>>,
 }
@@ -98,6 +100,7 @@ impl Transactions {
             max_ts: 0,
             keys: BTreeMap::new(),
             running: BTreeMap::new(),
+            sends_generations: true,
             committed: BTreeMap::new(),
         }
     }
@@ -346,7 +349,7 @@ impl Transactions {
         let new = self.running[&start_ts].writes[key].as_deref();
         let versions = &self.keys[key];
         Row {
-            generation: versions.lock.unwrap().generation,
+            generation: if self.sends_generations { versions.lock.unwrap().generation } else { 0 },
             ..change_row(LogType::Prewrite, (0, start_ts), key, new, versions.last().1.as_deref())
         }
     }
