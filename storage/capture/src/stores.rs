@@ -11,8 +11,9 @@ type Version = (u32, u32, u32);
 
 /// The oldest supported version. Since this version, TiDB keeps its DDL jobs in a table.
 const OLDEST_VERSION: Version = (6, 5, 0);
-/// The versions with the assertion that <https://github.com/tikv/tikv/pull/19084> removes.
-const CRASHING_VERSIONS: Range<Version> = (8, 4, 0)..(8, 5, 4);
+/// The GA releases that <https://github.com/tikv/tikv/issues/18498> affects. 8.3.0 panics in
+/// `sink_delete`, and the others in `push_lock`.
+const CRASHING_VERSIONS: Range<Version> = (8, 3, 0)..(8, 5, 4);
 
 /// A TiKV store that can crash while any client reads its change feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,8 +24,9 @@ pub struct CrashRisk {
 
 impl CrashRisk {
     /// How to avoid the crash.
-    pub const ADVICE: &str = "Upgrade TiKV to 8.5.4 or later. Until then, turn off \
-                              tidb_enable_async_commit and tidb_enable_1pc.";
+    pub const ADVICE: &str = "Upgrade TiKV to 8.5.4 or later. Until then, turn off the global \
+                              variables tidb_enable_async_commit and tidb_enable_1pc, and \
+                              reconnect your applications.";
 
     /// Returns the first affected store of the cluster.
     ///
@@ -112,13 +114,13 @@ mod tests {
     }
 
     #[test]
-    fn tikv_can_crash_from_8_4_0_to_8_5_3() {
+    fn tikv_can_crash_from_8_3_0_to_8_5_3() {
         let is_affected = |version: &&str| {
             CrashRisk::among(vec![Store { version: (*version).to_owned(), ..Store::default() }])
                 .is_some()
         };
-        let versions = ["8.3.0", "8.4.0", "v8.5.3", "8.5.3-20250912", "8.5.4", "8.5.10", "unknown"];
+        let versions = ["8.2.9", "8.3.0", "v8.5.3", "8.5.3-20250912", "8.5.4", "8.5.10", "unknown"];
         let affected = Vec::from_iter(versions.into_iter().filter(is_affected));
-        assert_eq!(affected, ["8.4.0", "v8.5.3", "8.5.3-20250912"]);
+        assert_eq!(affected, ["8.3.0", "v8.5.3", "8.5.3-20250912"]);
     }
 }

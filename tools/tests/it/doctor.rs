@@ -340,15 +340,22 @@ fn one_pump_that_captures_is_enough() {
     let (mut second, _) = site.pump("p2", "capture = true");
     assert!(wait_until(PATIENCE, || cluster.subscribers() == 2));
     cluster.send_resolved(cluster.now());
-    site.expect(&[], "yes", &[]);
+    // The fake TiKV reports version 8.5.0.
+    let note = "note tikv-version cluster";
+    site.expect(&[], "yes", &[note]);
     first.kill9();
     cluster.send_resolved(cluster.now());
-    site.expect(&[], "yes", &["warning unreachable pump p1"]);
+    site.expect(&[], "yes", &["warning unreachable pump p1", note]);
     second.kill9();
     let report = site.expect(
         &[],
         "no",
-        &["problem no-pump cluster", "problem unreachable pump p1", "problem unreachable pump p2"],
+        &[
+            "problem no-pump cluster",
+            "problem unreachable pump p1",
+            "problem unreachable pump p2",
+            note,
+        ],
     );
     assert!(report.contains("-capture-gc-ttl"), "{report}");
 }
