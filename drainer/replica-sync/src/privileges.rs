@@ -36,7 +36,7 @@ pub(super) async fn check(access: &Access, objects: &[&TableRef]) -> Result<(), 
             destination.require(&["CREATE VIEW"], &target.schema, None);
         }
     }
-    let missing = [("source", source.missing()), ("destination", destination.missing())];
+    let missing = [("upstream", source.missing()), ("downstream", destination.missing())];
     let advice = missing.iter().filter(|(_, grants)| !grants.is_empty());
     let advice: Vec<String> =
         advice.map(|(side, grants)| format!("Run in the {side}: {}", grants.join(" "))).collect();

@@ -80,7 +80,7 @@ fn displaced_rows_are_named(server: Option<SqlClient>) -> Result<()> {
     expect_all(&site.replica.http("GET", "/status")?, &["through the unique index `mine`"])?;
 
     site.replica.start(&["-repair"])?;
-    site.replica.wait_for("of the downstream refuses a row of the source")?;
+    site.replica.wait_for("of the downstream refuses a row of the upstream")?;
     expect_all(&site.replica.http("GET", "/status")?, &["`mine` of the", "`binlogctl compare "])?;
     // SQLite's errors have no values.
     ensure!(server.is_none() || site.replica.http("GET", "/tables")?.contains("'secret'"));
