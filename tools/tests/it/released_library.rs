@@ -70,3 +70,6 @@ mod items_types_0_2_0;
 #[rustfmt::skip]
 #[path = "../../../testdata/released/0.3.0/library/added_items.rs"]
 mod added_items_0_3_0;
+#[rustfmt::skip]
+#[path = "../../../testdata/released/0.5.0/library/added_items.rs"]
+mod added_items_0_5_0;

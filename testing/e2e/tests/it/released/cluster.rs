@@ -276,7 +276,7 @@ async fn freeze_example(example: Example) {
     let pump = site.start_pump();
     let mut files = site.start_drainer("files", &site.files_config());
     let end = if example.has_databases {
-        let mut first = Mariadb::start().unwrap();
+        let first = Mariadb::start().unwrap();
         let second = Mariadb::start().unwrap();
         let mut relayed = site.start_drainer("relayed", &site.relayed_config(&first));
         let mut split = site.start_drainer("split", &split_config(&second, &first));
@@ -290,9 +290,16 @@ async fn freeze_example(example: Example) {
             file_checkpoint(&site.folder.root().join("copy.db"))
         });
         drop((relayed, split, sqlite));
-        // The DDL must not run when its wait ends. MariaDB writes its log once a second.
-        first.sql("FLUSH ENGINE LOGS").unwrap();
-        first.restart().unwrap();
+        // The DDL must not run when its wait ends.
+        let waiting = "SELECT id FROM information_schema.processlist \
+                       WHERE state = 'Waiting for table metadata lock'";
+        let has_ended = || {
+            let sessions = first.sql(waiting).unwrap();
+            // MariaDB may notice by itself that the client is gone.
+            sessions.lines().for_each(|id| drop(first.sql(&format!("KILL {id}"))));
+            sessions.is_empty()
+        };
+        assert!(wait_until(PATIENCE, has_ended), "the DDL is still waiting");
         drop(blocker);
         assert_ne!(first.sql("SELECT COUNT(*) FROM tidb_binlog.ddl_intent").unwrap().trim(), "0");
         site.folder.save_databases("first.sql", &first);

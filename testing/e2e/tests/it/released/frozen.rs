@@ -17,7 +17,7 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Only `./dev test --long` opens these. They are slow, and a later release has the same file with
 /// the same versions of all formats.
-const ONLY_IF_LONG: [&str; 20] = [
+const ONLY_IF_LONG: [&str; 25] = [
     "0.2.0/arbiter.tar.zst",
     "0.2.0/backup.tar.zst",
     "0.2.0/repairs.tar.zst",
@@ -28,6 +28,11 @@ const ONLY_IF_LONG: [&str; 20] = [
     "0.3.0/repairs.tar.zst",
     "0.3.0/undo-of-ddl.tar.zst",
     "0.3.0/upkeep.tar.zst",
+    "0.4.0/arbiter.tar.zst",
+    "0.4.0/backup.tar.zst",
+    "0.4.0/repairs.tar.zst",
+    "0.4.0/undo-of-ddl.tar.zst",
+    "0.4.0/upkeep.tar.zst",
     "75773d9e/arbiter.tar.zst",
     "75773d9e/backup.tar.zst",
     "75773d9e/captured-store.tar.zst",
