@@ -126,7 +126,7 @@ class Operator:
                 self.confirm(_bare(revert[0]))
             self._reverted = set()
             self.confirm(command)
-            if "question(s) are open" not in self._verdict:
+            if "The groups below were left." not in self._verdict:
                 break
             plan = self._json(command)
         if visitors := self._visitors_in_groups(plan, commits):

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use binlog_archive::History;
+use binlog_cli::text::counted;
 use binlog_proto::store::{GapInfo, HelloResponse, StatsResponse};
 use binlog_pump_client::PumpClient;
 use binlog_range::{ClusterAccess, Pumps, RunningPumps, StoreDir};
@@ -75,7 +76,7 @@ fn format_pump(place: &str, hello: &HelloResponse, stats: &StatsResponse) -> Str
     let mut lines = vec![format!("pump {} {place}, cluster {}", hello.node_id, hello.cluster_id)];
     let mut line = |name: &str, value: String| lines.push(format!("  {name:<28} {value}"));
     let uuid: String = hello.store_uuid.iter().map(|b| format!("{b:02x}")).collect();
-    line("store", format!("{uuid}, opened {} time(s)", hello.incarnation));
+    line("store", format!("{uuid}, opened {}", counted(hello.incarnation, "time")));
     line("watermark", format_tso(stats.watermark));
     line("newest commit", format_tso(stats.max_commit_ts));
     line("safe point", format_tso(stats.safe_point));
@@ -85,7 +86,7 @@ fn format_pump(place: &str, hello: &HelloResponse, stats: &StatsResponse) -> Str
     } else {
         format!(", oldest from {}", format_tso(stats.oldest_pending_ts))
     };
-    line("unresolved", format!("{} prewrite(s){oldest}", stats.pending));
+    line("unresolved", format!("{}{oldest}", counted(stats.pending, "prewrite")));
     if !stats.poisoned.is_empty() {
         line("REFUSES WRITES", stats.poisoned.clone());
     }
@@ -117,7 +118,7 @@ mod tests {
             StatsResponse { watermark: 405_367_742_791_680_000, ..StatsResponse::default() };
         let text = format_pump("at h:1", &hello, &healthy);
         assert!(
-            text.contains("2019-01-01T15:07:00.000Z") && text.contains("0 prewrite(s)"),
+            text.contains("2019-01-01T15:07:00.000Z") && text.contains("0 prewrites"),
             "{text}"
         );
         assert!(!text.contains("REFUSES WRITES"), "{text}");

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, bail, ensure};
+use binlog_cli::text::counted_as;
 use binlog_range::StoreDir;
 use binlog_types::{CommitTs, GapReason, Range};
 
@@ -60,8 +61,9 @@ pub fn run(stores: &[PathBuf]) -> anyhow::Result<()> {
     }
     if lost_ranges > 0 {
         bail!(
-            "{lost_ranges} range(s) of binlogs are corrupt or missing. Use a copy of the data \
-             directory if you have one, or else take a new full backup"
+            "{} corrupt or missing. Use a copy of the data directory if you have one, or else take \
+             a new full backup",
+            counted_as(lost_ranges, "range of binlogs is", "ranges of binlogs are")
         );
     }
     ensure!(

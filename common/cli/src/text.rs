@@ -12,7 +12,12 @@ const COMMANDS: [&str; 6] =
 
 /// A number with a noun: `1 pump`, `2 pumps`.
 pub fn counted<N: Display + PartialEq + From<u8>>(number: N, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == N::from(1) { "" } else { "s" })
+    counted_as(number, noun, &format!("{noun}s"))
+}
+
+/// A number with the words that agree with it: `1 row has`, `2 rows have`.
+pub fn counted_as<N: Display + PartialEq + From<u8>>(number: N, one: &str, many: &str) -> String {
+    format!("{number} {}", if number == N::from(1) { one } else { many })
 }
 
 /// Truncates `text` to at most `width` characters, marking the truncation with an ellipsis.
@@ -68,6 +73,12 @@ mod tests {
             assert_eq!(Vec::from_iter(long.map(str::trim_start)), [&command; 2]);
             assert_eq!(result.replace(&format!("\n{CONTINUATION}"), " "), text);
         }
+    }
+
+    #[test]
+    fn only_one_is_singular() {
+        assert_eq!([0, 1, 2].map(|count| counted(count, "row")), ["0 rows", "1 row", "2 rows"]);
+        assert_eq!([1, 11].map(|count| counted_as(count, "is", "are")), ["1 is", "11 are"]);
     }
 
     #[test]

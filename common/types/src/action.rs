@@ -114,7 +114,7 @@ impl fmt::Display for ActionEntry {
         }
         write!(f, "\n  {}", self.command)?;
         if let Some(rows) = self.rows {
-            write!(f, "\n  {rows} row(s)")?;
+            write!(f, "\n  {rows} {}", if rows == 1 { "row" } else { "rows" })?;
         }
         let moment = |ts: CommitTs| format!("{ts} ({})", local_time(ts.ts()));
         match (self.after, self.through) {
@@ -181,7 +181,7 @@ mod tests {
         );
         let text = entry.to_string();
         let expected = "2026-11-18T11:06:40.000Z  anna on db1: FAILED, after 12 s\n  reparo undo \
-                        -txn 5\n  3 row(s)\n  the transaction at 470000000000000001 (";
+                        -txn 5\n  3 rows\n  the transaction at 470000000000000001 (";
         assert!(text.starts_with(expected), "{text}");
         assert!(text.ends_with("\n  nothing was changed"), "{text}");
     }

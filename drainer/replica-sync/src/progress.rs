@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use binlog_catalog::names::QualifiedName;
+use binlog_cli::text::counted;
 use binlog_cli::time_left;
 use binlog_types::CommitTs;
 use binlog_upstream::Failure;
@@ -45,7 +46,7 @@ impl Progress<'_> {
                 baseline_at = Instant::now();
             }
             let text = match self.expected_rows {
-                total if total <= rows => format!("{}: {rows} rows", self.title),
+                total if total <= rows => format!("{}: {}", self.title, counted(rows, "row")),
                 total => format!(
                     "{}: {rows} of about {total} rows{}",
                     self.title,

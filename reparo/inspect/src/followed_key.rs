@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use binlog_catalog::names::SqlName as _;
 use binlog_catalog::{ChangeKind, Row, RowChange, Table};
+use binlog_cli::text::{counted, counted_as};
 use binlog_range::{RowKey, fold_text};
 use binlog_types::TableId;
 
@@ -117,15 +118,17 @@ impl FollowedKey {
         if changes == 0 {
             return None;
         }
+        let changes = counted_as(changes, "change is in a table", "changes are in tables");
         Some(if self.column_names.is_empty() {
             format!(
-                "-key has {} value(s), but {changes} changes are in tables without a key of as \
-                 many columns. Name the columns, for example -key=id=5",
-                self.initial_key.len()
+                "-key has {}, but {changes} without a key of as many columns. Name the columns, \
+                 for example -key=id=5",
+                counted(self.initial_key.len(), "value")
             )
         } else {
             format!(
-                "{changes} changes are in tables without the column(s) {}",
+                "{changes} without {} {}",
+                if self.column_names.len() == 1 { "the column" } else { "the columns" },
                 self.column_names.join(", ")
             )
         })

@@ -360,7 +360,7 @@ mod tests {
         assert!(FollowedKey::parse("id = 7").follow_change(&change(ChangeKind::Insert(row(7, 1)))));
         let mut two = FollowedKey::parse("1,2");
         assert!(!two.follow_change(&change(ChangeKind::Insert(row(1, 2)))));
-        assert!(two.warning().is_some_and(|text| text.contains("-key has 2 value(s)")));
+        assert!(two.warning().is_some_and(|text| text.contains("-key has 2 values")));
         let mut unknown = FollowedKey::parse("w=1");
         assert!(!unknown.follow_change(&change(ChangeKind::Insert(row(1, 2)))));
         assert!(unknown.warning().is_some_and(|text| text.contains("w")));

@@ -9,6 +9,7 @@ use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::names::SqlName as _;
 use binlog_catalog::undo_marks::REPARO_SCHEMA;
 use binlog_catalog::{SchemaHistory, TableFilter, wildcard_pattern};
+use binlog_cli::text::counted;
 use binlog_formats::files::{Archive, Part};
 use binlog_index::Selection;
 use binlog_proto::store::{SchemaObject, TableSelection};
@@ -145,7 +146,7 @@ fn suggestion(requested: &str, known: &BTreeSet<TableName>) -> String {
     };
     match (similar_count, names.len()) {
         (_, 0) => "They have none at all.".to_owned(),
-        (0, all) => format!("They have {all} name(s), such as {}", list(all)),
+        (0, all) => format!("They have {}, such as {}", counted(all, "name"), list(all)),
         _ => format!("Did you mean {}?", list(similar_count)),
     }
 }
@@ -239,6 +240,6 @@ mod tests {
         let refused = checked(&[], &["shopp"]).unwrap_err();
         assert!(refused.contains("Did you mean shop?"), "{refused}");
         let refused = checked(&["zzz.qqq"], &[]).unwrap_err();
-        assert!(refused.contains("They have 2 name(s), such as bank."), "{refused}");
+        assert!(refused.contains("They have 2 names, such as bank."), "{refused}");
     }
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use binlog_cli::text::counted;
 use binlog_range::CheckedRange;
 use binlog_sink::Doubts;
 use binlog_sql_client::literal::without_backslashes;
@@ -129,7 +130,7 @@ impl Summary {
                  and no record of suspect tables"
             ),
             0 => writeln!(f, "no gaps"),
-            gaps => writeln!(f, "{gaps} gap(s)"),
+            gaps => writeln!(f, "{}", counted(gaps, "gap")),
         }
     }
 }

@@ -4,6 +4,7 @@ use binlog_anomaly::damage::Damage;
 use binlog_catalog::Column;
 use binlog_catalog::names::QualifiedName;
 use binlog_catalog::undo_marks::DDL_UNDO_FINISHED;
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_error::undo_ddl::DdlUndoError;
 use binlog_snapshot::SCHEMA;
@@ -52,7 +53,8 @@ pub(super) async fn show_plan(
         if table.entry.stage >= Stage::Copied {
             let count = side.count(&mut run.server).await?;
             rows = Some(count);
-            run.report.say(format!("{name}: {count} rows of an earlier run wait in {side}"));
+            run.report
+                .say(format!("{name}: an earlier run left {} in {side}", counted(count, "row")));
         } else if table.has_side_table() {
             rows = old_rows.count(table).await?;
             let count = rows.map_or("the".to_owned(), |count| count.to_string());

@@ -2,6 +2,7 @@
 //! accounts for every row that was copied into the *side table*, which stages the old rows.
 
 use binlog_anomaly::damage::Damage;
+use binlog_cli::text::{counted, counted_as};
 use binlog_error::Error;
 use binlog_row_changes::side_table::RowState;
 use binlog_sql_client::shown_table::{Kind, ShownTable};
@@ -121,12 +122,18 @@ async fn account_for_rows(run: &mut Run<'_>, table: &mut TableUndo) -> Result<u6
     }
     if entry.needless_rows > 0 {
         let fate = match table.damage {
-            Damage::Columns(_) => {
-                "were deleted since, or have newer values. They need no old value"
-            }
-            _ => "were there already, with all their values",
+            Damage::Columns(_) => counted_as(
+                entry.needless_rows,
+                "row was deleted since, or has a newer value. It needs no old value",
+                "rows were deleted since, or have newer values. They need no old value",
+            ),
+            _ => counted_as(
+                entry.needless_rows,
+                "row was there already, with all its values",
+                "rows were there already, with all their values",
+            ),
         };
-        run.report.warn(format!("{name}: {} rows {fate}", entry.needless_rows));
+        run.report.warn(format!("{name}: {fate}"));
     }
     let mut waiting = 0;
     for (state, count) in side.count_by_state(&mut run.server).await? {
@@ -135,7 +142,8 @@ async fn account_for_rows(run: &mut Run<'_>, table: &mut TableUndo) -> Result<u6
             RowState::Waiting if table.is_blocked => "see below",
             state => state.reason(),
         };
-        run.report.leave(format!("{count} rows of {name} are in {side}: {reason}"));
+        let verb = if count == 1 { "is" } else { "are" };
+        run.report.leave(format!("{} of {name} {verb} in {side}: {reason}", counted(count, "row")));
     }
     let removed = entry.unsettled_rows().saturating_sub(waiting);
     if removed > 0 {

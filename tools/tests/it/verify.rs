@@ -78,7 +78,7 @@ fn a_whole_store_is_told_in_one_line() {
         "{out}"
     );
     assert!(
-        out.contains("watermark                    401 (") && out.contains("0 prewrite(s)"),
+        out.contains("watermark                    401 (") && out.contains("0 prewrites"),
         "{out}"
     );
 }
@@ -96,7 +96,7 @@ fn a_gap_is_told_with_its_place_and_fails() {
     assert_eq!((code, out), (Some(1), expected));
     assert!(
         err.contains(
-            "1 range(s) of binlogs are corrupt or missing. Use a copy of the data directory if you \
+            "1 range of binlogs is corrupt or missing. Use a copy of the data directory if you \
              have one"
         ),
         "{err}"
@@ -126,7 +126,7 @@ fn a_corrupt_range_is_named_and_fails() {
     // block.
     assert!(after.is_multiple_of(10) && through > after && through - after < 100, "{place}");
     assert!(what.contains(dir.path().to_str().unwrap()) && what.contains(".sst"), "{what}");
-    assert!(err.contains("1 range(s) of binlogs are corrupt or missing"), "{err}");
+    assert!(err.contains("1 range of binlogs is corrupt or missing"), "{err}");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use binlog_catalog::{ChangeKind, Chunk, Event, RowChange, Transaction};
-use binlog_cli::text::counted;
+use binlog_cli::text::{counted, counted_as};
 use binlog_error::Error;
 use binlog_hints::loss::Loss;
 use binlog_net_changes::{Image, MemoryLimits, NetChange, NetChangeBuilder, TableVersions};
@@ -282,18 +282,19 @@ impl fmt::Display for DiffReport {
             )?;
         }
         for (reason, rows) in &self.uncompared_rows {
-            writeln!(f, "NOT SHOWN: {rows} changed row(s): {reason}")?;
+            writeln!(f, "NOT SHOWN: {}: {reason}", counted(*rows, "changed row"))?;
         }
         for (table, rows) in &self.tables {
             writeln!(f, "{table}: {rows}")?;
         }
         if self.equal_rows > 0 {
-            writeln!(f, "{} row(s) changed, but are as they were at the start", self.equal_rows)?;
+            writeln!(f, "{} changed, and then changed back", counted(self.equal_rows, "row"))?;
         }
         let rows: u64 = self.tables.values().map(RowCounts::total).sum();
         write!(
             f,
-            "{rows} row(s) differ, after {}",
+            "{}, after {}",
+            counted_as(rows, "row differs", "rows differ"),
             counted(self.summary.counts.rows.total(), "change")
         )
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::{SchemaChange, TableFilter};
+use binlog_cli::text::counted;
 use binlog_formats::files::{Archive, Part};
 use binlog_types::{ClusterId, CommitTs, Range, TableId, local_time};
 
@@ -65,8 +66,8 @@ impl BinlogFiles {
 
     pub(super) fn part_names(&self) -> Vec<String> {
         vec![format!(
-            "{} binlog file(s) in {}",
-            self.archive.files().len(),
+            "{} in {}",
+            counted(self.archive.files().len(), "binlog file"),
             self.archive.dir().display()
         )]
     }

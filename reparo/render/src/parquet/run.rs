@@ -108,7 +108,7 @@ impl Run {
         }
         if deleted > 0 {
             tracing::warn!(
-                "{}: deleted the {deleted} file(s) of an earlier run that did not finish",
+                "{}: deleted the files of an earlier run that did not finish ({deleted} in all)",
                 self.place.name()
             );
         }

@@ -152,8 +152,8 @@ impl Writer {
         self.write_files()?;
         for (table, count) in &self.other_values {
             tracing::warn!(
-                "{table}: {count} value(s) do not fit their Parquet type, as a zero date does not. \
-                 They are NULL there, and text in the column {OTHER_VALUES}"
+                "{table}: values that do not fit their Parquet type, such as a zero date, are NULL \
+                 there, and text in the column {OTHER_VALUES} ({count} in all)"
             );
         }
         let FinishedRun { files, place } = self.run.finish()?;
@@ -208,6 +208,8 @@ impl Writer {
 
 impl fmt::Display for Written {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "wrote {} row(s) in {} Parquet file(s) to {}", self.rows, self.files, self.place)
+        let rows = if self.rows == 1 { "row" } else { "rows" };
+        let files = if self.files == 1 { "file" } else { "files" };
+        write!(f, "wrote {} {rows} in {} Parquet {files} to {}", self.rows, self.files, self.place)
     }
 }

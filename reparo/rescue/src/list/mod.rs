@@ -21,6 +21,7 @@ use anyhow::{Result, bail, ensure};
 use binlog_anomaly::Undone;
 use binlog_anomaly::incidents::{Finder, Incident, MAX_PAUSE_MILLIS, RESCUE_PREFIX, RescueState};
 use binlog_catalog::undo_marks::DDL_UNDO_FINISHED;
+use binlog_cli::text::{counted, counted_as};
 use binlog_inspect::{Authorship, who_ran, without_secrets};
 use binlog_range::Source;
 use binlog_range::saved::SavedCopies;
@@ -176,8 +177,9 @@ impl Listing {
         self.unlisted_transactions = groups.other_transactions;
         if let more @ 1.. = groups.other_groups {
             self.notes.push(format!(
-                "{more} more groups have {} transactions. To see them: {} -groups {}",
-                groups.other_transactions,
+                "{} {}. To see them: {} -groups {}",
+                counted_as(more, "more group has", "more groups have"),
+                counted(groups.other_transactions, "transaction"),
                 self.command,
                 groups.shown.len() + more
             ));
@@ -471,8 +473,9 @@ impl fmt::Display for Listing {
             ),
             open if self.is_of_a_text => write!(
                 f,
-                "{open} change(s) with this text {range}, newest first. Each command shows its \
-                 plan and asks for confirmation."
+                "{} with this text {range}, newest first. Each command shows its plan and asks \
+                 for confirmation.",
+                counted(open, "change")
             ),
             0 if self.groups.iter().any(Entry::is_open) => write!(
                 f,
@@ -481,9 +484,10 @@ impl fmt::Display for Listing {
             0 => write!(f, "No open incident {range}. An earlier -start searches further back."),
             open => write!(
                 f,
-                "{open} open incident(s) {range}. Each command shows its plan and asks for \
+                "{} {range}. Each command shows its plan and asks for \
                  confirmation. Run them in any order, or join their IDs with commas. -db and -table \
-                 select a part."
+                 select a part.",
+                counted(open, "open incident")
             ),
         }
     }

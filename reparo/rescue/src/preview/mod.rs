@@ -195,7 +195,10 @@ impl Preview {
             }
         }
         if !shows_all {
-            self.steps.push(format!("It undoes {} DDLs. -v lists them.", request.ddls().count()));
+            self.steps.push(format!(
+                "It undoes {}. -v lists them.",
+                counted(request.ddls().count(), "DDL")
+            ));
         }
         let mut plans = Plans::read(&mut cluster.session).await?;
         let waiting = DdlUndos::of(cluster, request, &plans).await?.all.into_iter();

@@ -14,7 +14,7 @@ pub(crate) mod unwritten_rows;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_cli::text::counted;
+use binlog_cli::text::{counted, counted_as};
 use binlog_row_history::Remarks;
 use binlog_txn_correlation::Basis;
 use binlog_undo::UndoReport;
@@ -112,8 +112,13 @@ impl Verdict {
         {
             self.left_rows += rows;
             self.differences.push(format!(
-                "{rows} rows are not as expected, or have no key to tell. The binlogs are missing \
-                 what this rescue has written before: check that -live sends binlogs to these pumps"
+                "{} no key to tell. The binlogs are missing what this rescue has written before: \
+                 check that -live sends binlogs to these pumps",
+                counted_as(
+                    rows,
+                    "row is not as expected, or has",
+                    "rows are not as expected, or have"
+                )
             ));
             self.notes
                 .extend(report.conflicts.iter().map(|one| format!("{}: {}", one.row, one.history)));

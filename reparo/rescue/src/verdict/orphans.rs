@@ -3,6 +3,7 @@
 
 use binlog_anomaly::incidents::{Effect, Incident, Verb};
 use binlog_catalog::names::{QualifiedName, SqlName as _};
+use binlog_cli::text::counted;
 use binlog_sql_client::Session;
 use binlog_sql_client::definitions::ForeignKey;
 use binlog_sql_client::names::mysql_table;
@@ -28,8 +29,10 @@ pub(crate) async fn find(session: &mut Session, keys: &[ForeignKey]) -> Vec<Orph
             Ok(0) => continue,
             Ok(rows) => {
                 format!(
-                    "{rows} rows of {child} have no parent in {parent}: SELECT * {orphans}\n  Restore \
-                     their parents, or delete them: DELETE c {orphans}"
+                    "{} of {child} {} no parent in {parent}: SELECT * {orphans}\n  Restore the \
+                     parents, or delete the orphans: DELETE c {orphans}",
+                    counted(rows, "row"),
+                    if rows == 1 { "has" } else { "have" }
                 )
             }
             Err(error) => {

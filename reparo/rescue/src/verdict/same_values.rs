@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::names::{QualifiedName, SqlName as _};
+use binlog_cli::text::counted_as;
 use binlog_render::masks::Masks;
 use binlog_render::row_text::key_text;
 use binlog_row_history::Target;
@@ -43,9 +44,9 @@ impl SameValues {
     pub(crate) fn note(&self, column: &str) -> Option<String> {
         let (name, rows) = self.0.iter().find(|(name, _)| name.is_same_name(column))?;
         Some(format!(
-            "NOTE: {} rows were written since, and still had the accident's value in {name}. They \
-             got the old value. Check whether your application had set that very value, as in {}",
-            rows.count,
+            "NOTE: {} written since, and still had the accident's value in {name}. The old value \
+             is restored. Check whether your application had set that very value, as in {}",
+            counted_as(rows.count, "row was", "rows were"),
             rows.first_keys.join(", ")
         ))
     }

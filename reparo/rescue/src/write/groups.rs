@@ -4,7 +4,7 @@
 
 use binlog_anomaly::incidents::Effect;
 use binlog_cli::shell_word;
-use binlog_cli::text::counted;
+use binlog_cli::text::{counted, counted_as};
 use binlog_hints::common_flags::CommonFlags;
 use binlog_inspect::incidents::summary_of;
 use binlog_runner::Context;
@@ -70,8 +70,8 @@ pub(super) fn add_to(
     let mut forms = group_text::question_forms(request, &context.masks).into_iter().map(|lines| {
         let lines = lines.join("\n");
         format!(
-            "{} question(s) are open, and their groups were left.\n{lines}\n{advice}",
-            open.len()
+            "{} open. The groups below were left.\n{lines}\n{advice}",
+            counted_as(open.len(), "question is", "questions are")
         )
     });
     verdict.add_difference(forms.next().unwrap_or_default(), forms.collect());

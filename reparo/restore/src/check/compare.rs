@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use binlog_catalog::names::QualifiedName;
 use binlog_catalog::{Row, TableRef};
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_net_changes::NetChangeBuilder;
 use binlog_net_changes::codec::row_size;
@@ -74,9 +75,9 @@ pub(super) async fn compare(
     report.differences = comparison.differences;
     report.uncompared_rows = uncompared_rows.values().sum();
     let notes = uncompared_rows.into_iter();
-    report
-        .notes
-        .extend(notes.map(|(reason, rows)| format!("{rows} row(s) NOT compared: {reason}")));
+    report.notes.extend(
+        notes.map(|(reason, rows)| format!("{} NOT compared: {reason}", counted(rows, "row"))),
+    );
     report.dropped_tables = absent_tables.len() as u64;
     report.comparisons = Some(comparison.tables);
     Ok(report)

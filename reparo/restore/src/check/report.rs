@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use binlog_catalog::Event;
+use binlog_cli::text::{counted, counted_as};
 use binlog_runner::summary::Summary;
 
 use super::digest::TableDigest;
@@ -67,7 +68,7 @@ impl ProveReport {
         };
         match self.uncompared_rows {
             0 => verdict.to_owned(),
-            rows => format!("{verdict}; {rows} row(s) were NOT compared"),
+            rows => format!("{verdict}; {} NOT compared", counted_as(rows, "row was", "rows were")),
         }
     }
 
@@ -126,12 +127,13 @@ impl fmt::Display for ProveReport {
             let TableComparison { expected_rows, deleted_rows, different_rows, .. } = table;
             write!(
                 f,
-                "{name}: {expected_rows} rows should exist, {deleted_rows} should not; \
-                 {different_rows} of them differ"
+                "{name}: {} should exist, {deleted_rows} should not; {}",
+                counted(*expected_rows, "row"),
+                counted_as(*different_rows, "of them differs", "of them differ")
             )?;
             match (table.expected_total, table.found_total) {
                 (Some(expected), Some(found)) => {
-                    writeln!(f, "; the table has {found} rows, expected {expected}")?
+                    writeln!(f, "; the table has {}, expected {expected}", counted(found, "row"))?
                 }
                 _ => writeln!(f)?,
             }
@@ -139,8 +141,8 @@ impl fmt::Display for ProveReport {
         if self.dropped_tables > 0 {
             writeln!(
                 f,
-                "checked whether {} dropped or renamed table(s) still exist",
-                self.dropped_tables
+                "checked for {}",
+                counted(self.dropped_tables, "dropped or renamed table")
             )?;
         }
         for line in &self.differences {

@@ -240,7 +240,7 @@ async fn a_table_that_cannot_be_followed_is_named() {
         assert_eq!((keyed.expected_rows, keyed.different_rows), (1, 0), "{report}");
         assert!(notes.contains("d.bare: its key changed from no key to (id)"), "{notes}");
         assert!(!notes.contains("undo"), "{notes}");
-        assert!(report.verdict().contains("1 row(s) were NOT compared"), "{}", report.verdict());
+        assert!(report.verdict().contains("1 row was NOT compared"), "{}", report.verdict());
     }
 }
 

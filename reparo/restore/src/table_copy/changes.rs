@@ -8,6 +8,7 @@ use binlog_catalog::ddl::{DdlKind, Object, Verb};
 use binlog_catalog::{
     Ddl, Event, Row, SchemaChange, TableFilter, TableKind, TableRef, Transaction,
 };
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_hints::flashback;
 use binlog_pump_client::EventBatch;
@@ -148,8 +149,10 @@ impl LaterChanges {
         for note in &report.notes {
             tracing::info!("{note}");
         }
-        let reasons =
-            report.impossible_rows.iter().map(|(reason, rows)| format!("{rows} rows: {reason}"));
+        let reasons = report
+            .impossible_rows
+            .iter()
+            .map(|(reason, rows)| format!("{}: {reason}", counted(*rows, "row")));
         let reasons: Vec<String> = reasons.collect();
         if !reasons.is_empty() {
             return Err(Error::NotTakenBack { reasons: reasons.join("; ") });

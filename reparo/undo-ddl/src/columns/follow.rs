@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::undo_marks::{DDL_UNDO_PREFIX, UndoMark};
 use binlog_catalog::{ChangeKind, Chunk, Event, Transaction};
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_error::undo_ddl::DdlUndoError;
 use binlog_row_changes::side_table::{ROW, RowState, WRITTEN};
@@ -76,9 +77,9 @@ pub(super) async fn follow(
     table.entry.followed = through;
     if reader.columns.compares_contents && writer.moved_rows > 0 {
         run.report.warn(format!(
-            "ASSUMED: {} rows of {} have changed their keys in {}. A delete and an insert with the \
-             same other values look the same: `reparo look` shows them",
-            writer.moved_rows,
+            "ASSUMED: {} of {} changed keys in {}. A delete and an insert with the same other \
+             values look the same: `reparo look` shows them",
+            counted(writer.moved_rows, "row"),
             table.name(),
             binlogs.checked.range
         ));

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::Column;
 use binlog_catalog::names::{QualifiedName, SqlName as _};
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_error::undo_ddl::DdlUndoError;
 use binlog_row_changes::side_table::{ROW, RowState};
@@ -39,7 +40,7 @@ pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
         if changed == 0 {
             break;
         }
-        tracing::info!("{changed} rows have changed meanwhile: reading the newer binlogs");
+        tracing::info!("{} changed meanwhile: reading the newer binlogs", counted(changed, "row"));
         if locking_rounds > 0 || changed >= last_changed - last_changed / 10 {
             locking_rounds += 1;
         }

@@ -48,6 +48,7 @@ async fn report(key: &ForeignKey, run: &mut Run<'_>, condition: &str, target: &s
     let sql = format!("SELECT COUNT(*) FROM {child} c WHERE {condition}");
     let finding = match run.server.number(&sql).await {
         Ok(0) => return,
+        Ok(1) => format!("1 row of {child_name} refers to {target}"),
         Ok(count) => format!("{count} rows of {child_name} refer to {target}"),
         Err(error) => format!("rows of {child_name} may refer to {target} ({error})"),
     };

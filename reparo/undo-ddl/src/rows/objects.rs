@@ -6,6 +6,7 @@ use binlog_catalog::names::SqlName as _;
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::undo_marks::marker;
 use binlog_catalog::{Database, SchemaChange, TableKind};
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_snapshot::{dead_foreign_key_note, make_executable};
 
@@ -122,7 +123,8 @@ async fn open_gate(
     let early_rows = run.server.number(&format!("SELECT COUNT(*) FROM {}", quoted(&live))).await?;
     if early_rows > 0 {
         run.report.warn(format!(
-            "NOTE: {early_rows} rows got into {} without strict mode, and may have old ids",
+            "NOTE: {} got into {} without strict mode, and may have old ids",
+            counted(early_rows, "row"),
             table.name()
         ));
     }

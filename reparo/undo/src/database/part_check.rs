@@ -5,6 +5,7 @@ use std::collections::HashMap;
 
 use binlog_catalog::{Index, Row};
 use binlog_cli::Progress;
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_row_changes::guarded_change::Phase;
 use binlog_sink::row_counts;
@@ -53,7 +54,7 @@ impl PartCheck<'_> {
     /// # Errors
     /// At the first row that cannot be changed, unless the undo may skip rows.
     pub(super) async fn all_rows(&mut self) -> Result<Findings, Error> {
-        tracing::info!("checking {} rows", self.undo.total - self.undo.done);
+        tracing::info!("checking {}", counted(self.undo.total - self.undo.done, "row"));
         let findings = self.find(|_| true).await?;
         if !findings.exclusions.is_empty() {
             let mut parts = parts(self.plan, self.cut, Purpose::Read);

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::{Row, TableRef};
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_hints::loss::ttl_warning;
 use binlog_net_changes::{MemoryLimits, NetChange};
@@ -126,8 +127,9 @@ impl UndoPlan {
         })?;
         if rules.overwrite_conflicts && lost_halves > 0 && report.changed_rows() > 0 {
             report.notes.push(format!(
-                "others have deleted or inserted {lost_halves} rows whose units -overwrite undoes. \
-                 If they only changed their keys, these rows will be there twice"
+                "others have deleted or inserted {} whose units -overwrite undoes. If they only \
+                 changed their keys, these rows will be there twice",
+                counted(lost_halves, "row")
             ));
         }
         report.forget_harmless_losses();

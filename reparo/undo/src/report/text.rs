@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use binlog_cli::text::counted;
+use binlog_cli::text::{counted, counted_as};
 use binlog_hints::loss::Loss;
 use binlog_runner::counts::RowCounts;
 use binlog_types::{CommitTs, local_time};
@@ -38,7 +38,7 @@ impl fmt::Display for UndoReport {
             .map(|first| (local_time(first.ts()), local_time(self.last_selected.ts())))
         {
             Some((first, last)) if first == last => {
-                writeln!(f, "{} change(s) {verb}, of {first}", self.selected_changes)?;
+                writeln!(f, "{} {verb}, of {first}", counted(self.selected_changes, "change"))?;
             }
             Some((first, last)) => {
                 writeln!(f, "{} changes {verb}, from {first} to {last}", self.selected_changes)?;
@@ -126,7 +126,7 @@ impl fmt::Display for UndoReport {
             writeln!(f, "GAP: {gap}")?;
         }
         for (reason, rows) in &self.impossible_rows {
-            writeln!(f, "CANNOT UNDO: {rows} rows: {reason}")?;
+            writeln!(f, "CANNOT UNDO: {}: {reason}", counted(*rows, "row"))?;
         }
         for Conflict { row, history } in &self.conflicts {
             writeln!(f, "CONFLICT: {row}: {history}")?;
@@ -169,13 +169,19 @@ impl fmt::Display for UndoReport {
             let label = if self.is_committed { "OVERWRITTEN" } else { "TO OVERWRITE" };
             writeln!(
                 f,
-                "{label}: {rows} rows were changed again later. -overwrite discards the \
-                 later values of what it resets"
+                "{label}: {} changed again later. -overwrite discards the later values of what it \
+                 resets",
+                counted_as(rows, "row was", "rows were")
             )?;
         }
         if self.resists_overwrite && !self.overwrites && !self.is_committed {
             writeln!(f, "-overwrite would leave some of these rows; -dry-run shows which")?;
         }
+        let conflicts = counted_as(
+            self.conflict_count,
+            "conflict: this row is not undone",
+            "conflicts: these rows are not undone",
+        );
         match self.conflict_count {
             0 if self.overwritten_rows > 0 => {
                 write!(f, "no conflicts remain, up to {}", local_time(self.conflicts_through.ts()))
@@ -185,13 +191,10 @@ impl fmt::Display for UndoReport {
                 "no conflicts with later changes, up to {}",
                 local_time(self.conflicts_through.ts())
             ),
-            count if self.is_committed || self.overwrites || self.resists_overwrite => {
-                write!(f, "{count} conflict(s): these rows are not undone")
+            _ if self.is_committed || self.overwrites || self.resists_overwrite => {
+                f.write_str(&conflicts)
             }
-            count => write!(
-                f,
-                "{count} conflict(s): these rows are not undone; -overwrite undoes them, too"
-            ),
+            _ => write!(f, "{conflicts}, unless you add -overwrite"),
         }
     }
 }

@@ -11,6 +11,7 @@ mod unit_checks;
 
 use std::io::{self, Write};
 
+use binlog_cli::text::counted;
 use binlog_error::Error;
 use binlog_sink::{BEGIN_SQL, SESSION_SQL};
 use binlog_sql_client::literal::text as text_literal;
@@ -146,7 +147,7 @@ fn write_end(plan: &UndoPlan, out: &mut dyn Write) -> io::Result<()> {
 /// Describes the changes that a statement undoes.
 fn comment(Origin { changes, first, last, .. }: Origin) -> String {
     if first == last {
-        format!("{changes} change(s) at {}, commit_ts {first}", utc(first.ts()))
+        format!("{} at {}, commit_ts {first}", counted(changes, "change"), utc(first.ts()))
     } else {
         format!(
             "{changes} changes from {} to {}, commit_ts {first} to {last}",

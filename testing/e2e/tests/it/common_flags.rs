@@ -31,7 +31,7 @@ async fn a_diff_leads_from_the_first_state_to_the_last() {
     let file = folder.path().join("diff.sql").display().to_string();
     let range = ["diff", "-from", &from, "-start", &start];
     let (_, report) = run_reparo(&[&range[..], &["-format=sql", "-out", &file]].concat()).unwrap();
-    assert!(report.contains("row(s) differ, after"), "{report}");
+    assert!(report.contains("rows differ, after"), "{report}");
     server.sql(&std::fs::read_to_string(&file).unwrap()).unwrap();
     let expected = fixtures::contents("txn", "end").unwrap();
     assert_same(&expected, &dump(&server, &schemas("txn")), &Comparison::with_mariadb());

@@ -89,11 +89,11 @@ fn a_range_from_before_the_pumps_is_refused() {
     let long_ago = "-start-datetime=2015-01-01T00:00:00Z";
     let refused = plan(&[long_ago]).unwrap_err();
     assert!(refused.contains("A RESTORE WOULD BE REFUSED: the range starts after"), "{refused}");
-    assert!(refused.contains("GAP: ") && refused.contains("1 gap(s)"), "{refused}");
+    assert!(refused.contains("GAP: ") && refused.contains("1 gap\n"), "{refused}");
     let error = reparo(None, &["-from-pump", &cluster, long_ago]).unwrap_err();
     assert!(error.contains("earlier ones may be missing"), "{error}");
     let (output, _) = plan(&[long_ago, "-allow-gaps"]).unwrap();
-    assert!(output.contains("1 gap(s)") && !output.contains("REFUSED"), "{output}");
+    assert!(output.contains("1 gap\n") && !output.contains("REFUSED"), "{output}");
     assert!(output.contains("pump pump2 began at"), "{output}");
     let (_, warned) = reparo(Some("activity"), &["-from-pump", &cluster, long_ago]).unwrap();
     assert!(warned.contains("the range starts before your pumps did"), "{warned}");

@@ -173,7 +173,7 @@ async fn look_finds_a_row_by_its_key() {
     assert!(output.contains("2 of "), "{output}");
     assert_eq!(look(&["-key=id=1"]).unwrap().0, history);
     let refused = look(&["-key=1,2"]).unwrap_err();
-    assert!(refused.contains("-key has 2 value(s)"), "{refused}");
+    assert!(refused.contains("-key has 2 values"), "{refused}");
 
     let folder = tempfile::tempdir().unwrap();
     fixtures::unpack_drainer_files("seed", folder.path()).unwrap();

@@ -77,7 +77,7 @@ async fn parquet_files_have_the_rows_of_the_json_output() {
         let expected = json_rows(&reparo(command, &["-format=json"]).unwrap().0);
         assert_eq!(parquet_rows(&out), expected, "{command:?}");
         assert!(
-            messages.contains(&format!("wrote {} row(s) in 1 Parquet file(s)", expected.len())),
+            messages.contains(&format!("wrote {} rows in 1 Parquet file to", expected.len())),
             "{messages}"
         );
     }

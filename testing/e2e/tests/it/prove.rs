@@ -121,7 +121,7 @@ fn prove_fails_if_it_compared_nothing() {
     assert!(holds(&whole), "{whole}");
     let rows = format!("-start-tso={}", first_row(&source));
     let void = reparo.run(Some("prove"), &[&source[..], &[&stop, &rows]].concat()).unwrap_err();
-    assert!(void.contains("NOTHING WAS COMPARED; 1 row(s) were NOT compared"), "{void}");
+    assert!(void.contains("NOTHING WAS COMPARED; 1 row was NOT compared"), "{void}");
     assert!(void.contains("has no key"), "{void}");
 }
 

@@ -65,7 +65,7 @@ impl Site {
     /// The command for the newest change with her address.
     fn found(&self) -> Result<String> {
         let list = self.shell.run(&self.rescue("-find älice@EXAMPLE.com"), 0)?;
-        assert!(!list.contains("s3cret") && list.contains("3 change(s) with this text"), "{list}");
+        assert!(!list.contains("s3cret") && list.contains("3 changes with this text"), "{list}");
         Ok(list.lines().find(|line| line.contains(" -incident ")).context(list.clone())?.to_owned())
     }
 

@@ -239,7 +239,7 @@ fn a_move_in_the_wrong_order_leaves_a_gap_of_that_table() {
     };
     let lacks = format!("no pump that is read has all tables of {FIRST}");
     restore("refused.db", "").expect(1, &[&lacks, "pump pump1 began at"]);
-    restore("accepted.db", "-allow-gaps").expect(0, &[&lacks, "1 gap(s)"]);
+    restore("accepted.db", "-allow-gaps").expect(0, &[&lacks, "1 gap\n"]);
     let search = reparo(&running, &format!("activity -start=2015-01-01T00:00:00Z -stop={stop}"));
     let search = search.expect(0, &["GAP: ", "the range starts before your pumps did"]);
     assert!(!search.log.contains("this gap was accepted"), "{}", search.log);

@@ -79,7 +79,7 @@ fn follow_page(site: &Site, start: &str) -> anyhow::Result<()> {
     manual.run(PAGE, "reparo activity", "NEW shop.products  currency,price: 300 rows")?;
     let changes = manual.run(PAGE, "reparo look", "")?;
     ensure!(changes.matches("UPDATE  shop.products").count() == 300, "{changes}");
-    manual.run(PAGE, "reparo diff", "300 row(s) differ")?;
+    manual.run(PAGE, "reparo diff", "300 rows differ")?;
     manual.run(PAGE, "reparo undo", "300 rows")?;
     manual.run(PAGE, "-live", "price = price * 100, currency = 'CENT'")?;
     manual.expect_done(&[PAGE])

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::Event;
+use binlog_cli::text::counted_as;
 use binlog_error::Error;
 use binlog_range::CheckedRange;
 use binlog_render::masks::Masks;
@@ -151,8 +152,8 @@ impl AllRows {
                 table.suspects.values().flatten().take(MAX_DIFFERENCES).cloned().collect();
             if described.is_empty() && !table.suspects.is_empty() {
                 differences.push(format!(
-                    "{name}: {} rows match no version in the binlogs",
-                    table.suspects.len()
+                    "{name}: {} no version in the binlogs",
+                    counted_as(table.suspects.len(), "row matches", "rows match")
                 ));
             }
             differences.extend(described);

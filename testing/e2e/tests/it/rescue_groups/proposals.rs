@@ -190,7 +190,7 @@ fn the_changes_that_a_restore_replays_are_no_incidents() -> Result<()> {
         .sql("CREATE TABLE d.copy LIKE d.t; INSERT d.copy SELECT seq, 0, 0 FROM d.seq_1_to_500")?;
     site.tidb.sql("DELETE FROM d.copy")?;
     let list = format!("reparo rescue {from} -live {url}");
-    assert!(site.shell.run(&list, 0)?.contains("2 open incident(s)"));
+    assert!(site.shell.run(&list, 0)?.contains("2 open incidents"));
 
     // The stand-in does not log the writes of a real restore, so this adds only its entry.
     let entry = format!(
@@ -202,7 +202,7 @@ fn the_changes_that_a_restore_replays_are_no_incidents() -> Result<()> {
         .client()
         .sql(&format!("CREATE TABLE tidb_binlog_reparo.actions SELECT 'a' id, {entry} action"))?;
     let shown = site.shell.run(&list, 0)?;
-    assert!(shown.contains("1 open incident(s)") && !shown.contains("d.copy"), "{shown}");
+    assert!(shown.contains("1 open incident ") && !shown.contains("d.copy"), "{shown}");
     assert!(site.shell.run(&format!("{list} -v"), 0)?.contains("d.copy"));
     Ok(())
 }

@@ -26,7 +26,7 @@ async fn values_follow_their_rows() {
     shop.undo(ddl, &[])
         .ends(1, "2 rows came back, 1 are left")
         .has("2 rows were deleted since, or have newer values. They need no old value")
-        .has("ASSUMED: 1 rows");
+        .has("ASSUMED: 1 row of");
     assert_eq!(shop.sql("SELECT * FROM u ORDER BY id"), "1 11 8,2 7 2,3 40 4,4 7 0,6 7 6");
     assert_eq!(shop.sql(&format!("SELECT id, c FROM _reparo_{ddl}_t")), "5 50");
     shop.undo(ddl, &[]).ends(1, "0 rows came back, 1 are left");

@@ -53,7 +53,7 @@ async fn only_the_user_gives_up_the_values_of_a_column_that_was_dropped_later() 
     let advice = format!("ALTER TABLE `shop`.`_reparo_{ddl}_t` DROP COLUMN `v`");
     shop.undo(ddl, &[]).ends(1, "0 rows came back, 2 are left").has(&advice);
     shop.sql(&advice);
-    shop.undo(ddl, &[]).ends(0, "1 rows came back, 0 are left").has("1 rows were there already");
+    shop.undo(ddl, &[]).ends(0, "1 rows came back, 0 are left").has("1 row was there already");
 }
 
 #[tokio::test]

@@ -303,7 +303,7 @@ pub(super) fn doubtful_end(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, tables, &format!("{application} {batches}"))?;
     case.user.trusts_the_list = false;
     let command = case.newest("")? + " -yes";
-    case.run(&command, 1, "question(s) are open")?;
+    case.run(&command, 1, "open. The groups below were left.")?;
     case.expect("SELECT COUNT(*), MAX(id) FROM t", "98 98")?;
     let group = case
         .user
@@ -451,7 +451,7 @@ pub(super) fn newer_values(site: &mut Site) -> Result<()> {
     let command = command + " -yes";
     case.run(&format!("{command} -keep-newer shop.t.ntoe"), 1, "no such DB.TABLE.COLUMN")?;
     case.run(&command, 1, "-keep-newer shop.t.note\n")?;
-    ensure!(case.user.transcript.contains("1 rows were deleted since"), case.user.transcript);
+    ensure!(case.user.transcript.contains("1 row was deleted since"), case.user.transcript);
     let query = case.user.transcript.lines().find_map(|line| line.split_once("the newer one: "));
     case.expect(query.context("no query")?.1, "1 old note new")?;
     case.run(&format!("{command} -keep-newer shop.t.note"), 0, "The incident is undone")?;

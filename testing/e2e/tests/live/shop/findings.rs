@@ -18,7 +18,7 @@ pub(super) fn child_in_another_database(site: &mut Site) -> Result<()> {
 
     case.sql("SET foreign_key_checks = 0; TRUNCATE users; INSERT users VALUES (1, 0)")?;
     let command = case.newest("")? + " -yes -new-ids shop.users";
-    case.run(&command, 1, "1 rows of other.orders refer to")?;
+    case.run(&command, 1, "1 row of other.orders refers to")?;
     case.expect("SELECT COUNT(*) FROM users WHERE v = 1; DROP DATABASE other", "0")
 }
 

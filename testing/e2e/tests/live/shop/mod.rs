@@ -228,7 +228,7 @@ fn judge(site: &mut Site, templates: &[&str], rng: &mut SmallRng) -> Result<usiz
         let commands = user.list("")?;
         rescue_all(&mut user, commands, rng)
     });
-    if let Some((_, rest)) = user.transcript.split_once("their groups were left.") {
+    if let Some((_, rest)) = user.transcript.split_once("The groups below were left.") {
         eprintln!("the next seed has a question:{}", rest.split("-also").next().unwrap_or(rest));
     }
     let result =

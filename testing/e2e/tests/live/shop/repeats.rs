@@ -143,8 +143,8 @@ pub(super) fn equal_rows_after_a_reversal(site: &mut Site) -> Result<()> {
     let whole = case.newest("")? + " -yes";
     let take_back = rescue(&mut case, "")?;
     case.sql("DELETE FROM t WHERE n = 5 LIMIT 1")?;
-    case.run(&format!("{take_back} -overwrite -dry-run"), 0, "TO OVERWRITE: 1 rows")?;
-    case.run(&format!("{take_back} -overwrite"), 0, "OVERWRITTEN: 1 rows")?;
+    case.run(&format!("{take_back} -overwrite -dry-run"), 0, "TO OVERWRITE: 1 row was")?;
+    case.run(&format!("{take_back} -overwrite"), 0, "OVERWRITTEN: 1 row was")?;
     for outcome in ["is undone: 99 rows", "is undone: 0 rows"] {
         case.run(&whole, 0, outcome)?;
         case.expect("SELECT COUNT(*), SUM(n = 5) FROM t", "99 3")?;

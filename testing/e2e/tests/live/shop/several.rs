@@ -93,7 +93,7 @@ pub(super) fn older_orphan(site: &mut Site) -> Result<()> {
     let tables = format!("{FAMILY}; SET foreign_key_checks = 0; INSERT c VALUES (500, 9)");
     let mut case = Case::new(site, &tables, "DELETE FROM c")?;
     let command = case.newest("")? + " -yes";
-    case.run(&command, 0, "NOTE: 1 rows of shop.c have no parent")?;
+    case.run(&command, 0, "NOTE: 1 row of shop.c has no parent")?;
     case.expect("SELECT COUNT(*) FROM c", "101")
 }
 

@@ -166,7 +166,7 @@ pub(super) fn by_the_guide(site: &mut Site) -> Result<()> {
     let ddl = shop.accident("SET foreign_key_checks = 0; TRUNCATE t")?;
     shop.sql("INSERT t (v) VALUES (11)")?;
     let report = shop.undo(&ddl, "1 rows came back, 1 are left")?;
-    ensure!(report.contains("1 rows of shop.c refer to ids that both"), "{report}");
+    ensure!(report.contains("1 row of shop.c refers to ids that both"), "{report}");
     shop.expect("INSERT t (v) VALUES (30); SELECT v FROM t ORDER BY id", "11,20,30")?;
     site.expect_replicas()
 }
