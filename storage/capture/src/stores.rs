@@ -1,6 +1,7 @@
 //! Checks that a cluster has TiKV stores whose change feed the capture can read.
 
 use std::ops::Range;
+use std::sync::Once;
 
 use binlog_cluster::PdClient;
 use binlog_proto::metapb::Store;
@@ -36,11 +37,12 @@ impl CrashRisk {
         Ok(Self::among(pd.stores().await?))
     }
 
-    /// Logs a warning if the cluster has an affected store. The caller's next request reports a PD
-    /// that does not answer.
+    /// Logs a warning, once per process, if the cluster has an affected store. The caller's next
+    /// request reports a PD that does not answer.
     pub async fn warn(pd: &PdClient) {
+        static WARNING: Once = Once::new();
         if let Ok(Some(risk)) = Self::of_cluster(pd).await {
-            tracing::warn!("{risk} {}", Self::ADVICE);
+            WARNING.call_once(|| tracing::warn!("{risk} {}", Self::ADVICE));
         }
     }
 

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use binlog_capture::{
-    BatchWriter, Capture, KeyRange, MemoryLimit, Reach, check_stores, ranges_of_tables,
+    BatchWriter, Capture, CrashRisk, KeyRange, MemoryLimit, Reach, check_stores, ranges_of_tables,
 };
 use binlog_cluster::{PdClient, SchemaSnapshot};
 use binlog_storage::{Options, Store};
@@ -49,6 +49,7 @@ pub(super) async fn capture_range(settings: &RangeSettings, keys: Keys) -> Resul
     // Do this first: TiKV's GC may run at any moment.
     let oldest = CommitTs::from(pd.keep_old_versions(SERVICE, SAFE_POINT_TTL).await?);
     check_stores(&pd).await.map_err(capture_error)?;
+    CrashRisk::warn(&pd).await;
     let minutes = SAFE_POINT_TTL.as_secs() / 60;
     match oldest {
         CommitTs::ZERO => {

@@ -150,7 +150,9 @@ async fn a_delete_is_undone_without_a_pump() {
         format!("-stop-tso={after}"),
         format!("-seen-tso={after}"),
     ];
-    let (sql, _) = from_tikv(&system.cluster, "undo", &range).unwrap();
+    let (sql, messages) = from_tikv(&system.cluster, "undo", &range).unwrap();
+    // The fake TiKV reports version 8.5.0.
+    assert_eq!(messages.matches("can crash while its changes").count(), 1, "{messages}");
     server.sql(&sql).unwrap();
     let undone = dump(&server, &schemas("change-feed/seed"));
     assert_same(&contents("seed", "before_delete"), &undone, &shown_by_mariadb());
