@@ -87,7 +87,7 @@ impl Report {
     }
 
     fn check_announcements(&self, model: &Prediction) -> Result<()> {
-        let count = |line: &str| line.split_once(" rows: ")?.0.parse::<usize>().ok();
+        let count = |line: &str| line.split_once(" row")?.0.parse::<usize>().ok();
         let impossible: usize = self.lines_after("CANNOT UNDO: ").filter_map(count).sum();
         let expected = model.impossible;
         ensure!(impossible == expected, "CANNOT UNDO is wrong: the model has {expected} rows");
