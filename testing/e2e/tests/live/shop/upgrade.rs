@@ -248,7 +248,8 @@ impl Site {
         earlier.wait_for(PATIENCE, "progress", |_| customers_with("balance < 9999") >= Some(50))?;
         earlier.kill9();
         ensure!(customers_with("balance > 9999") > Some(0), "the rescue has ended before the kill");
-        Ok(format!("reparo {arguments}"))
+        // A transaction of the shop may coincide with the accident, which raises a question.
+        Ok(format!("reparo {arguments} -except others"))
     }
 
     /// The ledger shows later whether each balance was corrected exactly once.
