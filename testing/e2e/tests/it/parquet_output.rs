@@ -76,10 +76,11 @@ async fn parquet_files_have_the_rows_of_the_json_output() {
             reparo(command, &["-format=parquet", "-out", out.to_str().unwrap()]).unwrap();
         let expected = json_rows(&reparo(command, &["-format=json"]).unwrap().0);
         assert_eq!(parquet_rows(&out), expected, "{command:?}");
-        assert!(
-            messages.contains(&format!("wrote {} rows in 1 Parquet file to", expected.len())),
-            "{messages}"
-        );
+        let rows = match expected.len() {
+            1 => "1 row".to_owned(),
+            count => format!("{count} rows"),
+        };
+        assert!(messages.contains(&format!("wrote {rows} in 1 Parquet file to")), "{messages}");
     }
 
     // Two runs into a bucket. The refusal between them says where to go on.
