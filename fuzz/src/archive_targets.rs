@@ -48,12 +48,15 @@ fn read(bytes: &[u8], decoders: &mut [Decoder]) {
     let _ = fs::remove_file(&path);
     let written = fs::create_dir_all(&dir).and_then(|()| fs::write(&path, bytes));
     let (Ok(()), Ok(archive)) = (written, Archive::open(&dir)) else { return };
-    let mut records = archive.records(Range { after: CommitTs::ZERO, through: CommitTs::MAX });
+    let all = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
+    let mut records = archive.records(all);
     while let Ok(Some(part)) = records.next_intact() {
         for decoder in &mut *decoders {
             let _ = decoder.events(part.clone());
         }
     }
+    let mut records = archive.records(all).without_rows();
+    while let Ok(Some(_)) = records.next_intact() {}
 }
 
 /// Parses a statement, and rewrites it.

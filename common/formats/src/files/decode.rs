@@ -13,7 +13,7 @@ use binlog_proto::pb_binlog::{self, ColumnFlag};
 use binlog_types::{JobId, SchemaVersion, TableId};
 use bytes::Bytes;
 use jiff::tz::TimeZone;
-use prost::Message as _;
+use prost::{DecodeError, Message};
 
 use crate::files::column::{ValueFormat, column, is_virtual, to_column_type};
 use crate::files::{Error, Part};
@@ -34,6 +34,34 @@ pub struct Decoder {
 
 /// How many column sets to keep for each table. Rows of the same table may differ in their columns.
 const MAX_COLUMN_SETS: usize = 8;
+
+/// The fields of a `pb_binlog.Column` that a row with a known table definition needs. Decoding them
+/// allocates nothing.
+#[derive(Message)]
+struct ColumnValues {
+    #[prost(bytes = "bytes", tag = "1")]
+    name: Bytes,
+    #[prost(bytes = "bytes", optional, tag = "4")]
+    value: Option<Bytes>,
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    changed_value: Option<Bytes>,
+    #[prost(sint32, optional, tag = "101")]
+    value_utc_offset: Option<i32>,
+    #[prost(sint32, optional, tag = "102")]
+    changed_value_utc_offset: Option<i32>,
+}
+
+impl From<pb_binlog::Column> for ColumnValues {
+    fn from(column: pb_binlog::Column) -> Self {
+        ColumnValues {
+            name: column.name.into(),
+            value: column.value,
+            changed_value: column.changed_value,
+            value_utc_offset: column.value_utc_offset,
+            changed_value_utc_offset: column.changed_value_utc_offset,
+        }
+    }
+}
 
 impl Decoder {
     /// Creates a decoder that keeps the Go drainer's values as stored, to match the output of the
@@ -152,21 +180,20 @@ impl Decoder {
         has_details: bool,
     ) -> Result<RowChange, String> {
         let schema = event.schema_name.unwrap_or_default();
-        let table = event.table_name.unwrap_or_default();
-        let full_name = format!("{schema}.{table}");
+        let name = event.table_name.unwrap_or_default();
+        let full_name = format_args!("{schema}.{name}");
         let kind = pb_binlog::EventType::try_from(event.tp)
             .map_err(|_| format!("{full_name}: unknown event type {}", event.tp))?;
-        let entries: Vec<pb_binlog::Column> = event
-            .row
-            .into_iter()
-            .map(|bytes| {
-                pb_binlog::Column::decode(bytes)
-                    .map_err(|e| format!("{full_name}: cannot decode a column: {e}"))
-            })
-            .collect::<Result<_, String>>()?;
+        let undecodable = |error| format!("{full_name}: cannot decode a column: {error}");
         let is_defined = definition.is_some();
-        let table =
-            definition.map_or_else(|| self.table(schema, table, &entries, has_details), Ok)?;
+        let (table, entries): (_, Vec<ColumnValues>) = match definition {
+            Some(table) => (table, decode_all(event.row).map_err(undecodable)?),
+            None => {
+                let entries = decode_all(event.row).map_err(undecodable)?;
+                let table = self.table(&schema, &name, &entries, has_details)?;
+                (table, entries.into_iter().map(ColumnValues::from).collect())
+            }
+        };
         let format = if is_defined { &ValueFormat::Text } else { &self.format };
         let converts_timestamps =
             is_defined || has_details && matches!(format, ValueFormat::Typed(_));
@@ -178,10 +205,8 @@ impl Decoder {
         let mut columns = table.table.columns.iter().enumerate();
         for pb in entries {
             let Some((at, column)) = columns.find(|(_, column)| column.name == pb.name) else {
-                return Err(format!(
-                    "{full_name}: the table's definition has no column {}",
-                    pb.name
-                ));
+                let name = String::from_utf8_lossy(&pb.name);
+                return Err(format!("{full_name}: the table's definition has no column {name}"));
             };
             if is_defined && is_virtual(column) {
                 continue;
@@ -219,8 +244,8 @@ impl Decoder {
     /// definition.
     fn table(
         &mut self,
-        schema: String,
-        name: String,
+        schema: &str,
+        name: &str,
         entries: &[pb_binlog::Column],
         has_details: bool,
     ) -> Result<TableRef, String> {
@@ -256,13 +281,14 @@ impl Decoder {
             }
         }
         let indexes = if key.is_empty() { Vec::new() } else { vec![primary_key(key)] };
-        let column_sets = self.tables.entry((schema.clone(), name.clone())).or_default();
+        let column_sets = self.tables.entry((schema.to_owned(), name.to_owned())).or_default();
         if let Some(known) = column_sets
             .iter()
             .find(|known| known.table.columns == columns && known.table.indexes == indexes)
         {
             return Ok(known.clone());
         }
+        let name = name.to_owned();
         let table = Table { id: TableId(0), name, columns, indexes, ..Table::default() };
         let table = TableRef { schema: schema.into(), table: Arc::new(table) };
         if column_sets.len() == MAX_COLUMN_SETS {
@@ -277,6 +303,14 @@ impl Decoder {
 /// columns present in the row.
 pub fn has_definition(change: &RowChange) -> bool {
     change.table.table.id != TableId(0)
+}
+
+fn decode_all<M: Message + Default>(entries: Vec<Bytes>) -> Result<Vec<M>, DecodeError> {
+    let mut decoded = Vec::with_capacity(entries.len());
+    for entry in entries {
+        decoded.push(M::decode(entry)?);
+    }
+    Ok(decoded)
 }
 
 fn has_flag(column: &pb_binlog::Column, flag: ColumnFlag) -> bool {
@@ -304,12 +338,15 @@ mod tests {
     use binlog_catalog::tp;
 
     use super::*;
+    use crate::files::part::Rows;
     use crate::files::splitter::Splitter;
 
     fn event(decoder: &mut Decoder, binlog: pb_binlog::Binlog) -> Event {
         let mut parts = Splitter::Small(Some(binlog.encode_to_vec().into()));
         let part =
-            Part::read("binlog-1".as_ref(), 0, &mut parts, &mut HashMap::new()).unwrap().unwrap();
+            Part::read("binlog-1".as_ref(), 0, &mut parts, &mut HashMap::new(), Rows::Decode)
+                .unwrap()
+                .unwrap();
         decoder.events(part).unwrap().remove(0)
     }
 

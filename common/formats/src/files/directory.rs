@@ -6,7 +6,7 @@ use binlog_object_store::Location;
 use binlog_types::{CommitTs, Gap, Range};
 
 use crate::files::byte_stream::open;
-use crate::files::part::{Definitions, Part};
+use crate::files::part::{Definitions, Part, Rows};
 use crate::files::record::{ReadError, RecordReader};
 use crate::files::records::read_error;
 use crate::files::splitter::Splitter;
@@ -194,6 +194,7 @@ fn read_start(file: &Location, spool_dir: &Path) -> Result<FileStart, Error> {
                 record.offset,
                 &mut Splitter::new(record.payload),
                 &mut Definitions::new(),
+                Rows::Skip,
             )?;
             Ok(FileStart { commit_ts: part.map(|part| part.commit_ts()), is_corrupt })
         }

@@ -7,14 +7,23 @@ use binlog_catalog::{Chunk, Ddl, TableRef};
 use binlog_proto::pb_binlog;
 use binlog_types::{ClusterId, CommitTs, Doubt, SchemaVersion, StartTs};
 use bytes::Bytes;
-use prost::Message as _;
+use prost::encoding::{DecodeContext, decode_key, skip_field};
+use prost::{DecodeError, Message as _};
 
 use crate::files::Error;
+use crate::files::encode::BINLOG_DML_DATA;
 use crate::files::record_details::{RecordDetails, RowDetails};
 use crate::files::splitter::Splitter;
 
 /// The latest definition of each table in a file, by its id.
 pub(crate) type Definitions = HashMap<i64, TableRef>;
+
+/// Whether a reader decodes the rows of a record, which is most of the work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rows {
+    Decode,
+    Skip,
+}
 
 /// A record, or one part of a large record. Each part is a few MiB.
 #[derive(Clone, Debug)]
@@ -54,8 +63,9 @@ impl Part {
         offset: u64,
         parts: &mut Splitter,
         definitions: &mut Definitions,
+        rows: Rows,
     ) -> Result<Option<Self>, Error> {
-        let decode = |payload| Part::decode(path, offset, payload, definitions);
+        let decode = |payload| Part::decode(path, offset, payload, definitions, rows);
         let payload = parts.next_part().map_err(|error| error.to_string());
         payload.and_then(|payload| payload.map(decode).transpose()).map_err(|what| {
             Error::Unreadable { path: path.to_owned(), offset, commit_ts: CommitTs::ZERO, what }
@@ -67,9 +77,14 @@ impl Part {
         offset: u64,
         payload: Bytes,
         definitions: &mut Definitions,
+        rows: Rows,
     ) -> Result<Self, String> {
         let path = path.to_owned();
         let bytes = payload.len();
+        let payload = match rows {
+            Rows::Decode => payload,
+            Rows::Skip => without_rows(&payload).map_err(|error| error.to_string())?,
+        };
         let details = RecordDetails::decode(payload.clone()).map_err(|error| error.to_string())?;
         let binlog = pb_binlog::Binlog::decode(payload).map_err(|error| error.to_string())?;
         for table in details.tables {
@@ -123,4 +138,18 @@ impl Part {
     pub fn commit_ts(&self) -> CommitTs {
         CommitTs::new(self.binlog.commit_ts as u64)
     }
+}
+
+/// Copies all fields of a payload except its rows.
+fn without_rows(mut payload: &[u8]) -> Result<Bytes, DecodeError> {
+    let mut others = Vec::new();
+    while !payload.is_empty() {
+        let field = payload;
+        let (tag, wire_type) = decode_key(&mut payload)?;
+        skip_field(wire_type, tag, &mut payload, DecodeContext::default())?;
+        if tag != BINLOG_DML_DATA {
+            others.extend_from_slice(&field[..field.len() - payload.len()]);
+        }
+    }
+    Ok(others.into())
 }

@@ -9,7 +9,7 @@ use binlog_object_store::Location;
 use binlog_types::{CommitTs, Range, StartTs};
 
 use crate::files::byte_stream::{ByteStream, open};
-use crate::files::part::{Definitions, Part};
+use crate::files::part::{Definitions, Part, Rows};
 use crate::files::record::{RawRecord, ReadError, RecordReader};
 use crate::files::splitter::Splitter;
 use crate::files::{CorruptRecord, Error};
@@ -43,6 +43,7 @@ pub struct Records {
     files: IntoIter<Location>,
     current: Option<(PathBuf, RecordReader<ByteStream>)>,
     definitions: Definitions,
+    rows: Rows,
     /// The record whose parts are being read.
     record: Option<CurrentRecord>,
     continued: Option<ContinuedTransaction>,
@@ -90,6 +91,7 @@ impl Records {
             files: files.into_iter(),
             current: None,
             definitions: Definitions::new(),
+            rows: Rows::Decode,
             record: None,
             continued: None,
             unfinished: None,
@@ -102,6 +104,13 @@ impl Records {
             early_end: None,
             ended: false,
         }
+    }
+
+    /// Returns the records without their rows, for a fast pass that needs only the timestamps, DDLs
+    /// or suspect flags. The checksums still cover the rows.
+    #[must_use]
+    pub fn without_rows(self) -> Self {
+        Records { rows: Rows::Skip, ..self }
     }
 
     /// Number of skipped duplicates.
@@ -171,8 +180,13 @@ impl Records {
 
     fn next_part(&mut self) -> Result<Option<Part>, Error> {
         if let (Some((path, _)), Some(record)) = (&self.current, &mut self.record)
-            && let Some(part) =
-                Part::read(path, record.offset, &mut record.parts, &mut self.definitions)?
+            && let Some(part) = Part::read(
+                path,
+                record.offset,
+                &mut record.parts,
+                &mut self.definitions,
+                self.rows,
+            )?
         {
             return Ok(Some(Part { start_ts: record.start_ts, ..part }));
         }
@@ -204,7 +218,8 @@ impl Records {
                 }
             };
             let mut parts = Splitter::new(payload);
-            let Some(mut part) = Part::read(path, offset, &mut parts, &mut self.definitions)?
+            let Some(mut part) =
+                Part::read(path, offset, &mut parts, &mut self.definitions, self.rows)?
             else {
                 continue;
             };

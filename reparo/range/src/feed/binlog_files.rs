@@ -40,7 +40,7 @@ impl BinlogFiles {
     ) -> Result<Self, Error> {
         // Start at the last file with a record. The earlier ones need not be read.
         let after = archive.files().iter().rev().find_map(|f| f.first).unwrap_or_default();
-        let mut records = archive.records(Range { after, through: CommitTs::MAX });
+        let mut records = archive.records(Range { after, through: CommitTs::MAX }).without_rows();
         let mut last_cluster = None;
         while let Some(part) = read_part(&mut records, allow_corrupt)? {
             last_cluster = part.cluster.or(last_cluster);
@@ -60,7 +60,8 @@ impl BinlogFiles {
     /// The cluster whose binlogs follow `after`, if the files name it. A drainer may have moved
     /// from one cluster to another, so this reads the first record there. This blocks.
     pub(super) fn cluster_after(&self, after: CommitTs) -> Result<Option<ClusterId>, Error> {
-        let first = self.archive.records(Range { after, through: CommitTs::MAX }).next_intact()?;
+        let records = self.archive.records(Range { after, through: CommitTs::MAX });
+        let first = records.without_rows().next_intact()?;
         Ok(first.and_then(|part| part.cluster).or(self.last_cluster))
     }
 
@@ -132,7 +133,7 @@ impl BinlogFiles {
         if !self.has_details {
             return Ok(tables);
         }
-        let mut records = self.archive.records(range);
+        let mut records = self.archive.records(range).without_rows();
         while let Some(Part { ddls, .. }) = records.next_intact()? {
             for change in ddls.iter().flat_map(|ddl| &ddl.changes) {
                 if let SchemaChange::RecoverTable(recovered) = change {

@@ -138,7 +138,8 @@ impl FileReader {
     /// may end inside a gap, or before the drainer learned of an import.
     fn add_later_doubts(&self, doubts: &mut Vec<Doubt>) -> Result<(), ArchiveError> {
         let end = self.through;
-        let mut records = self.archive.records(Range { after: end, through: CommitTs::MAX });
+        let later = Range { after: end, through: CommitTs::MAX };
+        let mut records = self.archive.records(later).without_rows();
         while let Some(part) = records.next_intact()? {
             let is_far = part.commit_ts().ts().minus_millis(DOUBT_LOOKAHEAD_MILLIS) > end.ts();
             match part.doubt {
@@ -226,7 +227,7 @@ impl FileReader {
         let mut schema = TextSchema::default();
         let mut decoder = Decoder::as_written();
         let earlier = Range { after: CommitTs::ZERO, through: commit_ts.ts().prev().into() };
-        let mut records = self.archive.records(earlier);
+        let mut records = self.archive.records(earlier).without_rows();
         while let Some(part) = read_part(&mut records, self.allow_corrupt)? {
             if part.binlog.ddl_query.is_some()
                 && let Some(Event::Ddl(mut ddl)) = decoder.events(part)?.pop()

@@ -98,6 +98,31 @@ fn files_give_the_same_events_as_pumps_wherever_reading_starts() {
 }
 
 #[test]
+fn a_pass_without_rows_sees_the_same_parts() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut events = events_of_pumps("ddl");
+    let last = events.last().unwrap().commit_ts().raw();
+    let mut large = transaction(text(last + 10, 0, 1 << 20));
+    large.changes = vec![large.changes[0].clone(); 9];
+    events.push(Event::Transaction(large));
+    write(dir.path(), 60_000, &events);
+
+    let archive = Archive::open(dir.path()).unwrap();
+    let (mut whole, mut skimmed) = (archive.records(all()), archive.records(all()).without_rows());
+    let mut parts_of_large = 0;
+    while let Some(mut expected) = whole.next().unwrap() {
+        let part = skimmed.next().unwrap().unwrap();
+        expected.binlog.dml_data = None;
+        parts_of_large += usize::from(part.commit_ts().raw() > last);
+        assert_eq!((part.binlog, part.ddls), (expected.binlog, expected.ddls));
+        assert_eq!(part.start_ts, expected.start_ts);
+        assert_eq!(skimmed.complete_through(), whole.complete_through());
+    }
+    assert!(skimmed.next().unwrap().is_none());
+    assert_eq!(parts_of_large, 3);
+}
+
+#[test]
 fn early_index_drops_come_before_their_record_and_do_not_confuse_a_restart() {
     let is_alter =
         |event: &Event| matches!(event, Event::Ddl(ddl) if ddl.query.contains("DROP INDEX"));
