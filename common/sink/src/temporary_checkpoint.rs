@@ -4,6 +4,7 @@
 use binlog_sql_client::{Destination, Error, OwnTable, Session};
 
 use crate::options::SinkOptions;
+use crate::state_tables;
 
 /// Names the tables in which such a sink keeps its state, and drops them afterwards.
 #[derive(Debug)]
@@ -57,7 +58,7 @@ impl TemporaryCheckpoint {
         let (schema, checkpoint) = self.place(session.is_sqlite());
         let mut tables = vec![format!("{checkpoint}_doubts")];
         if session.is_sqlite() {
-            tables.extend(["progress", "part", "applied_job_1"].map(str::to_owned));
+            tables.extend(state_tables::IN_SQLITE.map(str::to_owned));
         } else {
             let history = format!("{checkpoint}_history");
             // Slot -1 has the ID with which the names of the other tables end.
@@ -65,9 +66,7 @@ impl TemporaryCheckpoint {
                 .select_column(session, "checkPoint", "WHERE slot = -1")
                 .await?;
             for id in ids {
-                tables.extend(
-                    ["progress", "ddl_intent", "writer", "fence_1"].map(|of| format!("{of}_{id}")),
-                );
+                tables.extend(state_tables::IN_MYSQL.map(|of| format!("{of}_{id}")));
             }
             tables.push(history);
         }

@@ -11,13 +11,14 @@ use std::time::Duration;
 
 use binlog_error::Error;
 use binlog_fs::FileLock;
-use binlog_snapshot::{LOAD_TABLES, SCHEMA};
+use binlog_sink::is_state_table;
+use binlog_snapshot::SCHEMA;
 use binlog_sql_client::{Destination, MAX_IDLE_SECONDS, OwnTable, Session, lock_file};
-use binlog_state_tables::own_tables::{ACTIONS, LOCK_TIMEOUT_SECONDS, UNDO, lock_server};
+use binlog_state_tables::own_tables::{LOCK_TIMEOUT_SECONDS, lock_server};
 use binlog_types::{ClusterId, CommitTs};
 use tokio::time::{Instant, sleep};
 
-use crate::own_tables::{DRILL, DRILL_LOCK, RESTORE, TABLE_POSITIONS};
+use crate::own_tables::{DRILL, DRILL_LOCK, RESTORE, SELECTION};
 
 pub(crate) use self::row::RestoreRow;
 pub use self::row::Stage;
@@ -219,15 +220,12 @@ impl RestoreTable {
     }
 
     /// Drops the tables in which a restore and its sink save their state, except the tables in
-    /// `kept`.
+    /// `kept`. All other tables in the database stay, such as the plans and saved rows of rescues.
     async fn drop_tables_except(&mut self, kept: &[&str]) -> Result<(), Error> {
         for name in self.session.table_names(SCHEMA).await.map_err(Error::own_table)? {
-            let is_of_undo = name.starts_with(UNDO.name);
-            let is_of_restore = [ACTIONS, DRILL, TABLE_POSITIONS]
-                .iter()
-                .chain(&LOAD_TABLES)
-                .all(|other| other.name != name);
-            if is_of_restore && !is_of_undo && !kept.contains(&name.as_str()) {
+            let is_of_restore =
+                [RESTORE.name, SELECTION.name].contains(&name.as_str()) || is_state_table(&name);
+            if is_of_restore && !kept.contains(&name.as_str()) {
                 let table = self.session.quoted_table_name(SCHEMA, &name);
                 self.execute(&format!("DROP TABLE {table}")).await?;
             }

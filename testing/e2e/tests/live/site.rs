@@ -220,6 +220,25 @@ impl Site {
             .output()?)
     }
 
+    /// Makes TiDB refuse all snapshots up to now while `work` runs, as it does after its GC.
+    pub(crate) fn without_old_versions<T>(
+        &self,
+        work: impl FnOnce() -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        const ROW: &str = "WHERE variable_name = 'tikv_gc_safe_point'";
+        let client = self.source.client();
+        let set = |value: &str| {
+            client.sql(&format!("UPDATE mysql.tidb SET variable_value = {value} {ROW}"))
+        };
+        client.sql("DO SLEEP(1)")?;
+        let old = client.sql(&format!("SELECT variable_value FROM mysql.tidb {ROW}"))?;
+        // Without the fraction, TiDB may round up to a time in the future.
+        set("DATE_FORMAT(UTC_TIMESTAMP(6), '%Y%m%d-%H:%i:%s +0000')")?;
+        let result = work();
+        set(&format!("'{}'", old.trim_end()))?;
+        result
+    }
+
     /// The end of each pump's log. It says why a pump does not advance.
     pub(crate) fn pump_logs(&self) -> String {
         ends_of_logs(&self.pumps)

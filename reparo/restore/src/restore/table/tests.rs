@@ -1,5 +1,6 @@
 //! The record of restores in real databases.
 
+use binlog_sink::{Sink, SinkOptions};
 use binlog_sql_client::MySqlDestination;
 use binlog_testkit::SqlServer;
 use binlog_types::CommitTs;
@@ -87,6 +88,39 @@ async fn a_new_restore_deletes_earlier_progress() {
             RESTORE.name,
             "the progress of the one before is forgotten, the record is not"
         );
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn a_restore_drops_all_tables_of_its_sink_and_none_of_other_commands() {
+    const OTHERS: [&str; 6] = [
+        "new_ids_1",
+        "of_a_later_version",
+        "replaced_5_t",
+        "rescue_plans_1",
+        "rescue_rows_1",
+        "undo_rows_1",
+    ];
+    let folder = tempfile::tempdir().unwrap();
+    let servers = SqlServer::both().unwrap();
+    let file = Destination::Sqlite(folder.path().join("a.db"));
+    for destination in servers.iter().map(destination).chain([file]) {
+        let options = SinkOptions { checkpoint_schema: SCHEMA.to_owned(), ..Default::default() };
+        Sink::open(&destination, options).await.unwrap().close().await.unwrap();
+        let mut table = RestoreTable::open(&destination).await.unwrap();
+        for name in OTHERS {
+            let other = OwnTable::new(SCHEMA, name, "id INT PRIMARY KEY");
+            other.create(&mut table.session).await.unwrap();
+        }
+        assert!(table.session.table_names(SCHEMA).await.unwrap().len() > OTHERS.len() + 2);
+
+        table.delete_all().await.unwrap();
+        table.save_start(&mut row(Stage::Finished), SavedDoubts::Delete).await.unwrap();
+        let mut left = table.session.table_names(SCHEMA).await.unwrap();
+        left.retain(|name| name != RESTORE.name);
+        left.sort();
+        assert_eq!(left, OTHERS);
     }
 }
 

@@ -152,7 +152,7 @@ pub(super) fn by_the_guide(site: &mut Site) -> Result<()> {
     let ddl = shop.accident("DROP TABLE c")?;
     manual.replace("470641433747128323", &ddl);
     manual.run("undo-ddl", "-dry-run", "would copy 2 old rows")?;
-    without_old_versions(shop, || {
+    shop.0.without_old_versions(|| {
         let mut plan = shop.start_undo("pd", &ddl, &["-dry-run"])?;
         plan.wait(PATIENCE)?;
         ensure!(plan.output().contains("rebuilt from the binlogs"), plan.output());
@@ -169,25 +169,6 @@ pub(super) fn by_the_guide(site: &mut Site) -> Result<()> {
     ensure!(report.contains("1 row of shop.c refers to ids that both"), "{report}");
     shop.expect("INSERT t (v) VALUES (30); SELECT v FROM t ORDER BY id", "11,20,30")?;
     site.expect_replicas()
-}
-
-/// Makes TiDB refuse all snapshots up to now, as it does after its GC.
-pub(super) fn without_old_versions(
-    shop: Shop<'_>,
-    work: impl FnOnce() -> Result<String>,
-) -> Result<String> {
-    // The shop may be dropped.
-    let client = shop.0.source.client();
-    const ROW: &str = "WHERE variable_name = 'tikv_gc_safe_point'";
-    let set =
-        |value: &str| client.sql(&format!("UPDATE mysql.tidb SET variable_value = {value} {ROW}"));
-    client.sql("DO SLEEP(1)")?;
-    let old = client.sql(&format!("SELECT variable_value FROM mysql.tidb {ROW}"))?;
-    // Without the fraction, TiDB may round up to a time in the future.
-    set("DATE_FORMAT(UTC_TIMESTAMP(6), '%Y%m%d-%H:%i:%s +0000')")?;
-    let result = work();
-    set(&format!("'{}'", old.trim_end()))?;
-    result
 }
 
 pub(super) fn server_zone(site: &mut Site) -> Result<()> {

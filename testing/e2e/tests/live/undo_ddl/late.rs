@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::{Result, ensure};
 use binlog_testkit::{TidbVersion, wait_until};
 
-use super::kinds::without_old_versions;
 use super::shop::{PATIENCE, Shop, finish};
 use crate::site::{Mode, Site, reparo};
 
@@ -93,7 +92,7 @@ fn undo_from_backup(
     let backup = directory.path().join("backup").display().to_string();
     reparo(&["backup", "-live", &site.source.client().url(), "-out", &backup])?;
     let ddl = accident()?;
-    without_old_versions(shop, || {
+    shop.0.without_old_versions(|| {
         finish(shop.start_undo("pd", &ddl, &["-full-backup", &backup])?, end)
     })
 }

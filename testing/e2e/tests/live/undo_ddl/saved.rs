@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use binlog_e2e::{Shell, printed_command};
 use binlog_testkit::{Client, TidbVersion};
 
-use super::kinds::{MANY_TYPES, without_old_versions};
+use super::kinds::MANY_TYPES;
 use super::late;
 use super::shop::{PATIENCE, Shop, finish};
 use crate::every_type::types::types_of;
@@ -54,7 +54,7 @@ fn wait_until_saved(site: &Site, count: usize) -> Result<()> {
 
 fn undo(site: &Site, ddl: &str, flags: &[&str], end: &str, part: &str) -> Result<()> {
     let shop = Shop(site);
-    let report = without_old_versions(shop, || finish(shop.start_undo("pd", ddl, flags)?, end))?;
+    let report = shop.0.without_old_versions(|| finish(shop.start_undo("pd", ddl, flags)?, end))?;
     ensure!(report.contains(part) && !report.contains("ASSUMED: no transaction"), report);
     Ok(())
 }
@@ -253,7 +253,7 @@ fn before_a_gap(site: &mut Site) -> Result<()> {
     let shell = Shell::new()?;
     let list = shell.run(&rescue, 0)?;
     let command = printed_command(&list, "reparo rescue", "-incident")?;
-    let verdict = without_old_versions(shop, || {
+    let verdict = shop.0.without_old_versions(|| {
         shell.run(&format!("{command} -except others -yes"), has_gap.into())
     })?;
     ensure!(verdict.contains("ASSUMED: the missing binlogs") == has_gap, verdict);
