@@ -61,7 +61,7 @@ pub use described::parts;
 pub use old_rows::OldRowVisitor;
 pub use report::{DdlUndoReport, OldRowCount};
 pub use rescue_step::{Goal, RescueStep};
-pub use rows::orphan_sql;
+pub use rows::{generated_id_column, orphan_sql};
 
 /// Undoes the DDL that `settings.transactions` names. Adds an entry to `log` before it modifies the
 /// database. Repeating the call resumes an interrupted undo, or retries the rows that are left.

@@ -29,7 +29,7 @@ use crate::group_text::{self, action_of, transactions_of};
 use crate::list::{title_of, warning_of_choice};
 use crate::plans::Plans;
 use crate::reading;
-use crate::request::{Request, mistake_of};
+use crate::request::{Request, may_give_new_ids, mistake_of};
 use crate::verdict::Questions;
 use crate::verdict::tally::Tally;
 use crate::write::DEFINITIONS_STAY;
@@ -78,6 +78,7 @@ impl Preview {
             "questions": group_text::questions_json(request),
             "counters": self.conflicts.columns.counters,
             "keep_newer": self.conflicts.columns.keep_newer,
+            "new_ids": self.conflicts.new_ids,
         })
     }
 }
@@ -245,18 +246,23 @@ impl Preview {
         }
         let mut reading = collected.into_reading(context)?;
         let tally = Tally::of(&mut reading.targets, false, &context.masks)?;
+        let mut renumbered = 0;
         for rows in &tally.tables {
             self.changes.add_targets(rows);
             let name = QualifiedName::of(&rows.table);
             old_rows.retain(|count| !rows.has_old_rows || count.table != name);
-            if tally.left > 0
-                && cluster.settings.new_ids.iter().any(|one| one.is_same_name(&name.to_string()))
+            let text = name.to_string();
+            if tally.left > 0 && cluster.settings.new_ids.iter().any(|one| one.is_same_name(&text))
             {
+                renumbered += rows.reused_ids;
+                // Only the undo itself finds out which of these rows can move.
                 self.changes.add_old_rows(&OldRowCount {
                     table: name,
                     rows: None,
                     are_columns: false,
                 });
+            } else if rows.reused_ids > 0 && may_give_new_ids(&request.incidents, &text) {
+                self.conflicts.new_ids.insert(text);
             }
             // The undo of a DDL has a warning of its own.
             if ddls.is_empty() || rows.inserts + rows.updates + rows.deletes > 0 {
@@ -277,9 +283,15 @@ impl Preview {
         }
         if let rows @ 1.. = tally.left {
             let rows = counted(rows, "row");
-            lines.push(format!(
-                "Conflicts: {rows} will be skipped in all columns. The old values are saved"
-            ));
+            lines.push(match renumbered {
+                0 => format!(
+                    "Conflicts: {rows} will be skipped in all columns. The old values are saved"
+                ),
+                _ => format!(
+                    "Conflicts: {rows}, of which -new-ids will restore up to {renumbered}. The old \
+                     values of any others are saved"
+                ),
+            });
             lines.extend(tally.samples(cluster.settings.is_verbose).cloned().map(indented));
             let extent = if tally.writes() > 0 { "only partially" } else { "no further" };
             lines.extend(

@@ -39,6 +39,8 @@ pub struct Verdict {
     /// The number of rows that this run restored.
     pub returned_rows: u64,
     pub(crate) left_rows: u64,
+    /// How many of `left_rows` the undos of the DDLs have reported.
+    pub(crate) rows_in_side_tables: u64,
     /// See [`Tally::left_keys`].
     left_keys: u64,
     pub(crate) notes: Vec<String>,
@@ -125,13 +127,15 @@ impl Verdict {
         }
     }
 
-    /// Adds the state after the last write. `query` lists the rows that were not restored.
+    /// Adds the state after the last write. `query` lists the rows that were not restored. Call it
+    /// after the undos of the DDLs have added the rows in their side tables.
     pub(crate) fn add_rows(&mut self, tally: &Tally, remarks: &Remarks, query: Option<&str>) {
         if self.subject != Subject::Revert {
             self.notes.extend(remarks.notes.iter().cloned().chain(tally.notes()));
             self.differences.extend(remarks.doubts.iter().cloned());
         }
-        self.left_rows += tally.left;
+        let reported = self.rows_in_side_tables.min(tally.left_in_side_tables);
+        self.left_rows += tally.left - reported;
         self.left_keys = tally.left_keys;
         self.questions.columns.counters.extend(tally.questions.counters.clone());
         self.questions.columns.keep_newer.extend(tally.questions.keep_newer.clone());
@@ -139,8 +143,14 @@ impl Verdict {
         if let rows @ 1.. = tally.left {
             let first =
                 format!("skipped {} in all columns, because of conflicts", counted(rows, "row"));
+            // On a line of its own, because the first line is part of the digest.
+            let overlap = match reported {
+                0 => String::new(),
+                _ => format!("\n  This includes {} from above.", counted(reported, "row")),
+            };
             let text = |is_verbose, why: &str| {
                 let query = query.map(|query| format!("{why}: {query}")).unwrap_or_default();
+                let query = query + &overlap;
                 // The questions name the columns of the conflicts.
                 let samples = tally.samples(is_verbose);
                 let samples = samples.filter(|_| is_verbose || tally.unanswerable > 0);
@@ -221,6 +231,22 @@ mod tests {
         let verdict = Verdict { returned_rows: 1, left_rows: 1, ..Verdict::default() };
         let line = verdict.last_line();
         assert!(line.ends_with(": 1 row came back in this run, and 1 is left."), "{line}");
+    }
+
+    #[test]
+    fn rows_that_are_also_in_a_side_table_count_once_and_keep_the_digest() {
+        let with = |rows_in_side_tables| {
+            let left_rows = rows_in_side_tables;
+            let mut verdict = Verdict { left_rows, rows_in_side_tables, ..Verdict::default() };
+            let mut tally = Tally::default();
+            (tally.left, tally.left_in_side_tables) = (3, 2);
+            verdict.add_rows(&tally, &Remarks::default(), None);
+            verdict
+        };
+        let (verdict, without_ddl) = (with(2), with(0));
+        assert!(verdict.to_string().contains("This includes 2 rows from above."), "{verdict}");
+        assert!(!without_ddl.to_string().contains("from above"), "{without_ddl}");
+        assert_eq!((verdict.left_rows, verdict.digest()), (3, without_ddl.digest()));
     }
 
     /// Plans store the digest, so a change would reopen closed incidents.

@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use binlog_catalog::names::QualifiedName;
-use binlog_catalog::{ChangeKind, RowChange, TableRef};
+use binlog_catalog::{ChangeKind, RowChange, Table, TableRef};
 use binlog_cli::text::{counted, truncated};
 use binlog_render::masks::Masks;
 use binlog_render::row_text::values_text;
-use binlog_row_history::{Conflict, Fate, PlanSet, Removal, Target, Targets};
+use binlog_row_history::{Conflict, Fate, Obstacle, PlanSet, Removal, Target, Targets};
+use binlog_undo_ddl::generated_id_column;
 use sha2::{Digest as _, Sha256};
 
 use super::same_values::SameValues;
@@ -43,6 +44,8 @@ pub(crate) struct TableTally {
     pub(crate) moved_values: u64,
     /// Whether the targets cover the old rows of its DDLs.
     pub(crate) has_old_rows: bool,
+    /// The old rows that are not restored because a newer row has their generated ID.
+    pub(crate) reused_ids: u64,
     pub(crate) removed: BTreeMap<Removal, u64>,
 }
 
@@ -89,6 +92,18 @@ pub(crate) fn why_not_restored(target: &Target, has_failed: bool) -> Option<Stri
         .or_else(|| (has_failed && target.fate == Fate::Write).then(|| refusal.into()))
 }
 
+/// Whether a row is blocked because a newer row has its AUTO_INCREMENT or AUTO_RANDOM value.
+fn has_reused_id(table: &Table, fate: &Fate, conflict: Option<&Conflict>) -> bool {
+    match (fate, conflict) {
+        (Fate::Left(Obstacle::IdTaken { .. }), _) => true,
+        (Fate::Stays, Some(Conflict::KeyTaken)) => {
+            let id = generated_id_column(table).zip(table.key_columns());
+            id.is_some_and(|(id, key)| key.contains(&id.offset))
+        }
+        _ => false,
+    }
+}
+
 impl Tally {
     pub(crate) fn of(targets: &mut Targets, has_failed: bool, masks: &Masks) -> Result<Self> {
         let mut tally = Tally::default();
@@ -122,6 +137,7 @@ impl Tally {
                 moved_rows: 0,
                 moved_values: 0,
                 has_old_rows: false,
+                reused_ids: 0,
                 removed: BTreeMap::new(),
             });
         }
@@ -138,6 +154,10 @@ impl Tally {
         let is_repaired = target.is_reset_by_others && target.reset_numbers.is_empty();
         self.reset_by_others += u64::from(is_repaired && target.fate == Fate::Stays);
         rows.has_old_rows |= !target.old_rows.is_empty();
+        rows.reused_ids += u64::from(
+            target.old_rows.iter().any(|row| row.is_whole)
+                && has_reused_id(&table.table, &target.fate, target.conflict.as_ref()),
+        );
         for row in target.old_rows.iter().filter(|_| target.fate == Fate::Move) {
             *(if row.is_whole { &mut rows.moved_rows } else { &mut rows.moved_values }) += 1;
         }
@@ -240,4 +260,27 @@ fn later_update(target: &Target, masks: &Masks) -> Option<String> {
     };
     let mistake = update(&target.original, &target.damaged)?;
     Some(format!(". The mistake: {mistake}; since then {}", update(&target.damaged, &target.now)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_catalog::{ColumnType, TableBuilder, flag};
+    use binlog_types::{SchemaVersion, TableId};
+
+    use super::*;
+
+    #[test]
+    fn a_new_id_frees_a_key_only_if_the_key_contains_the_id() {
+        let helps = |key: &[&str], conflict| {
+            let id = ColumnType { flag: flag::AUTO_INCREMENT, ..ColumnType::bigint() };
+            let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1))
+                .column("id", id)
+                .column("code", ColumnType::bigint());
+            has_reused_id(&table.primary_key(key).build(), &Fate::Stays, Some(&conflict))
+        };
+        assert!(helps(&["id"], Conflict::KeyTaken));
+        assert!(helps(&["code", "id"], Conflict::KeyTaken));
+        assert!(!helps(&["code"], Conflict::KeyTaken));
+        assert!(!helps(&["id"], Conflict::InsertInUse));
+    }
 }

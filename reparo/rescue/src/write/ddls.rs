@@ -189,6 +189,7 @@ impl DdlUndos {
             match outcome {
                 Some(Ok(report)) => {
                     verdict.left_rows += report.left_rows;
+                    verdict.rows_in_side_tables += report.left_rows;
                     verdict.differences.extend(report.differences);
                     let questions = &mut verdict.questions;
                     questions.deletes_old_values = true;

@@ -272,7 +272,7 @@ impl Writer<'_> {
         }
         ddls.add_to(&mut self.verdict, request, self.cluster).await?;
         match rows {
-            Some(rows) => self.conclude(rows, has_ddls).await,
+            Some(rows) => self.conclude(rows).await,
             None => Ok(()),
         }
     }
@@ -292,7 +292,7 @@ impl Writer<'_> {
     }
 
     /// Saves the rows that were not restored, and adds them to the verdict.
-    async fn conclude(&mut self, rows: Rows, has_ddls: bool) -> Result<()> {
+    async fn conclude(&mut self, rows: Rows) -> Result<()> {
         let Rows { reading, tally, has_failed, .. } = rows;
         let session = &mut self.cluster.session;
         for plan in self.request.plans.iter().filter(|plan| plan.part.is_none()) {
@@ -309,9 +309,7 @@ impl Writer<'_> {
                 .save(session, targets, move |target| why_not_restored(target, has_failed))
                 .await?;
         }
-        let counted = self.verdict.left_rows.min(tally.left_in_side_tables * u64::from(has_ddls));
         self.verdict.add_rows(&tally, &targets.remarks, Some(&saved.query(session)));
-        self.verdict.left_rows -= counted;
         if let Destination::MySql(server) = &self.cluster.settings.live
             && self.request.is_revert()
         {

@@ -5,7 +5,7 @@ use std::fmt;
 use binlog_anomaly::damage::json_of;
 use binlog_catalog::names::{QualifiedName, SqlName as _};
 use binlog_catalog::sql::{backtick, tokens};
-use binlog_catalog::{Column, TableKind, flag, tp};
+use binlog_catalog::{Column, Table, TableKind, flag, tp};
 use binlog_error::Error;
 
 use crate::definition::Definition;
@@ -47,8 +47,16 @@ pub(super) async fn above_old_rows(
     Ok(Some(counter))
 }
 
+/// The AUTO_INCREMENT or AUTO_RANDOM column of `table`.
+pub fn generated_id_column(table: &Table) -> Option<&Column> {
+    counter_in(table).map(|(column, _)| column)
+}
+
 pub(super) fn id_counter_of(table: &TableUndo) -> Option<(&Column, IdCounter)> {
-    let old = &table.before.table;
+    counter_in(&table.before.table)
+}
+
+fn counter_in(old: &Table) -> Option<(&Column, IdCounter)> {
     let json = json_of(old);
     let (column, option, bits) = match json["auto_random_bits"].as_u64() {
         // https://docs.pingcap.com/tidb/stable/auto-random/#basic-concepts

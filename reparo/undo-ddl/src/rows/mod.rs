@@ -17,6 +17,7 @@ use binlog_sql_client::names::backtick;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
 
+pub use self::counters::generated_id_column;
 pub(super) use self::counters::{advance_sequences, report_next_ids};
 pub(super) use self::foreign_keys::check_foreign_keys;
 pub use self::foreign_keys::orphan_sql;

@@ -54,6 +54,7 @@ mod relay_restore;
 mod released;
 mod rescue_counters;
 mod rescue_groups;
+mod rescue_rebuilds;
 mod resume;
 mod resume_sqlite;
 mod resume_steps;

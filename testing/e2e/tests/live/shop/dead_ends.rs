@@ -6,18 +6,46 @@ use binlog_testkit::TidbPart;
 
 use super::accidents::run_ttl_job;
 use super::case::Case;
-use crate::site::{Mode, Site};
+use crate::site::{Mode, Site, reparo};
 
 pub(super) fn comma(site: &mut Site) -> Result<()> {
     let tables = "
         CREATE TABLE `a,b` (id INT PRIMARY KEY AUTO_INCREMENT, n INT);
         INSERT `a,b` $ROWS i, i FROM n";
     let mut case = Case::new(site, tables, "TRUNCATE `a,b`; INSERT `a,b` VALUES (1, 0)")?;
-    let command = case.newest("")? + " -yes";
-    let verdict = case.user.run(&command)?.text;
+    let command = case.newest("")?;
+    let plan = case.user.run(&command)?.text;
+    let verdict = case.user.run(&format!("{command} -yes"))?.text;
     let answer = printed_command(&verdict, "reparo rescue", "-new-ids")?;
+    ensure!(printed_command(&plan, "reparo rescue", "-new-ids")? == answer, plan);
     case.run(&format!("{answer} -yes"), 0, "The incident is undone")?;
     case.expect("SELECT COUNT(*), SUM(n) FROM `a,b`", "101 5050")
+}
+
+/// The old rows come from the binlogs, and then from a backup. Both are restored into the live
+/// cluster, which also has the plan and the saved rows of an earlier rescue.
+pub(super) fn after_the_gc(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT t $ROWS i, i FROM n;
+        CREATE TABLE a LIKE t; INSERT a SELECT * FROM t; CREATE TABLE b LIKE t";
+    let mut case = Case::new(site, tables, "UPDATE t SET n = 0; UPDATE t SET n = 7 WHERE id = 1")?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 1, "99 rows came back in this run, and 1 is left")?;
+    let folder = tempfile::tempdir()?;
+    let backup = folder.path().join("backup").display().to_string();
+    case.sql("INSERT b SELECT * FROM a")?;
+    reparo(&["backup", "-live", &case.client.url(), "-out", &backup])?;
+
+    for (table, flags) in [("a", String::new()), ("b", format!("-full-backup {backup}"))] {
+        case.sql(&format!("TRUNCATE {table}"))?;
+        site.without_old_versions(|| {
+            let command = case.newest(&format!("-table shop.{table}"))?;
+            case.run(&format!("{command} {flags} -yes"), 0, "is undone: 100 rows")
+        })?;
+        case.expect(&format!("SELECT SUM(n) FROM {table}"), "5050")?;
+    }
+    case.expect("SELECT COUNT(*) FROM tidb_binlog_reparo.rescue_rows_1", "1")?;
+    case.expect("SELECT COUNT(*) FROM tidb_binlog_reparo.rescue_plans_1", "3")
 }
 
 pub(super) fn keyless_revert(site: &mut Site) -> Result<()> {

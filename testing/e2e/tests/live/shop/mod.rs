@@ -41,7 +41,7 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 87] = [
+pub(crate) const TESTS: [(&str, Test); 88] = [
     ("rescue_asks_before_it_overwrites_new_rows", proposals::rows_in_a_new_table),
     ("rescue_keeps_an_insert_before_a_truncate", proposals::insert_before_a_truncate),
     ("rescue_restores_the_newest_objects_of_a_database", proposals::newest_objects),
@@ -118,6 +118,7 @@ pub(crate) const TESTS: [(&str, Test); 87] = [
     ("rescue_of_a_ttl_without_a_history", findings::ttl_without_a_history),
     ("rescue_gives_new_ids_despite_a_comma", dead_ends::comma),
     ("rescue_of_a_keyless_update_is_reverted", dead_ends::keyless_revert),
+    ("rescue_rebuilds_tables_after_the_gc", dead_ends::after_the_gc),
     ("rescue_lists_one_database_from_tikv", dead_ends::one_database_from_tikv),
     ("rescue_names_a_replaced_column", dead_ends::replaced_column),
     ("rescue_follows_a_flashback_after_a_truncate", dead_ends::flashback),

@@ -62,7 +62,9 @@ pub(super) fn composite_key(site: &mut Site) -> Result<()> {
     let tables = "CREATE TABLE t (id BIGINT AUTO_INCREMENT, d DATE, PRIMARY KEY (id, d))
         PARTITION BY HASH (YEAR(d)) PARTITIONS 2; INSERT t $ROWS i, '2020-01-01' FROM n";
     let mut case = Case::new(site, tables, "TRUNCATE t; INSERT t (d) VALUES ('2027-01-01')")?;
-    let command = case.newest("")? + " -yes";
+    let command = case.newest("")?;
+    case.run(&command, 1, "-new-ids shop.t")?;
+    let command = command + " -yes";
     case.run(&command, 1, "-new-ids shop.t")?;
     case.run(&format!("{command} -new-ids shop.t"), 0, "have new ids")?;
     case.expect("SELECT COUNT(*), COUNT(DISTINCT id) FROM t", "101 101")
