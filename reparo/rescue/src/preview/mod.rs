@@ -252,7 +252,8 @@ impl Preview {
             let name = QualifiedName::of(&rows.table);
             old_rows.retain(|count| !rows.has_old_rows || count.table != name);
             let text = name.to_string();
-            if tally.left > 0 && cluster.settings.new_ids.iter().any(|one| one.is_same_name(&text))
+            if rows.reused_ids > 0
+                && cluster.settings.new_ids.iter().any(|one| one.is_same_name(&text))
             {
                 renumbered += rows.reused_ids;
                 // Only the undo itself finds out which of these rows can move.

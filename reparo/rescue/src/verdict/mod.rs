@@ -146,7 +146,7 @@ impl Verdict {
             // On a line of its own, because the first line is part of the digest.
             let overlap = match reported {
                 0 => String::new(),
-                _ => format!("\n  This includes {} from above.", counted(reported, "row")),
+                _ => format!("\n  This includes {} in side tables.", counted(reported, "row")),
             };
             let text = |is_verbose, why: &str| {
                 let query = query.map(|query| format!("{why}: {query}")).unwrap_or_default();
@@ -244,8 +244,8 @@ mod tests {
             verdict
         };
         let (verdict, without_ddl) = (with(2), with(0));
-        assert!(verdict.to_string().contains("This includes 2 rows from above."), "{verdict}");
-        assert!(!without_ddl.to_string().contains("from above"), "{without_ddl}");
+        assert!(verdict.to_string().contains("This includes 2 rows in side tables."), "{verdict}");
+        assert!(!without_ddl.to_string().contains("side tables"), "{without_ddl}");
         assert_eq!((verdict.left_rows, verdict.digest()), (3, without_ddl.digest()));
     }
 

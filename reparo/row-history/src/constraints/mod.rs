@@ -10,8 +10,8 @@ mod graph;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use binlog_catalog::Value;
 use binlog_catalog::names::QualifiedName;
+use binlog_catalog::{IndexColumn, Value, flag};
 use binlog_error::Error;
 use binlog_net_changes::equal_values::key_index;
 use binlog_render::masks::Masks;
@@ -154,8 +154,15 @@ impl Decisions {
             Tie::Halves => Obstacle::OtherHalf,
             Tie::GeneratedId => Obstacle::IdTaken { holder: other },
             Tie::Unique(at) => {
-                let index = target.table.table.indexes[at as usize].name.clone();
-                Obstacle::ValueTaken { index, holder: other }
+                let table = &target.table.table;
+                let index = &table.indexes[at as usize];
+                let is_id = |part: &IndexColumn| {
+                    table.columns[part.offset].ty.flag & flag::AUTO_INCREMENT != 0
+                };
+                match !target.old_rows.is_empty() && index.columns.iter().any(is_id) {
+                    true => Obstacle::IdTaken { holder: other },
+                    false => Obstacle::ValueTaken { index: index.name.clone(), holder: other },
+                }
             }
             Tie::ForeignKey(at) => {
                 let key = inputs.foreign_keys[at as usize].key.name.clone();

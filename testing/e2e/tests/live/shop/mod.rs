@@ -41,11 +41,12 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 88] = [
+pub(crate) const TESTS: [(&str, Test); 89] = [
     ("rescue_asks_before_it_overwrites_new_rows", proposals::rows_in_a_new_table),
     ("rescue_keeps_an_insert_before_a_truncate", proposals::insert_before_a_truncate),
     ("rescue_restores_the_newest_objects_of_a_database", proposals::newest_objects),
     ("rescue_repeats_no_id_inside_a_composite_key", proposals::composite_key),
+    ("rescue_gives_new_ids_in_a_secondary_key", proposals::id_in_a_secondary_key),
     ("rescue_plans_the_blocked_rows_of_ddls", several::blocked_old_rows),
     ("rescue_finds_the_whole_accident", whole_actions::all),
     ("rescue_of_three_incidents_as_one", several::three_as_one),

@@ -58,6 +58,21 @@ pub(super) fn newest_objects(site: &mut Site) -> Result<()> {
     case.expect("INSERT t VALUES (); SELECT COUNT(*) FROM v; SHOW TABLES", "3 e s t v")
 }
 
+pub(super) fn id_in_a_secondary_key(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (code INT PRIMARY KEY, id INT AUTO_INCREMENT UNIQUE);
+        INSERT t $ROWS i, i FROM n";
+    let mut case = Case::new(site, tables, "TRUNCATE t; INSERT t (code) VALUES (501), (502)")?;
+    let command = case.newest("")?;
+    case.run(&command, 1, "-new-ids shop.t")?;
+    let command = command + " -new-ids shop.t";
+    case.run(&command, 1, "-new-ids will restore up to 2.")?;
+    for rows in ["100 rows", "0 rows"] {
+        case.run(&format!("{command} -yes"), 0, &format!("is undone: {rows}"))?;
+        case.expect("SELECT COUNT(*), SUM(id = code) FROM t", "102 98")?;
+    }
+    Ok(())
+}
+
 pub(super) fn composite_key(site: &mut Site) -> Result<()> {
     let tables = "CREATE TABLE t (id BIGINT AUTO_INCREMENT, d DATE, PRIMARY KEY (id, d))
         PARTITION BY HASH (YEAR(d)) PARTITIONS 2; INSERT t $ROWS i, '2020-01-01' FROM n";
