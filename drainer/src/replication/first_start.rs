@@ -1,10 +1,7 @@
 //! Finds the start position of a drainer without a checkpoint, if reparo has restored its
 //! downstream.
 
-use std::collections::BTreeSet;
-
-use binlog_catalog::FilterLists;
-use binlog_sink::{Checkpoint, Doubts, Sink};
+use binlog_sink::{Checkpoint, Doubts, RestoredTables, Sink};
 use binlog_sql_client::{Destination, OwnTable, Session};
 use binlog_types::{ClusterId, SchemaVersion};
 
@@ -26,14 +23,15 @@ pub(crate) async fn continue_restore(
     let restored =
         read_restore(destination, cluster).await.map_err(Error::DestinationUnavailable)?;
     let Some((identity, checkpoint)) = restored else { return Ok(None) };
-    let renames = settings.routes.pairs().iter().map(|(from, to)| format!("{from}:{to}")).collect();
+    let routes = settings.routes.pairs();
+    let renames = Vec::from_iter(routes.iter().map(|(from, to)| format!("{from}:{to}")));
+    let filter = settings.event_filter.table_filter.lists();
+    let own_tables = RestoredTables::of_filter(filter, &renames);
     let end = if settings.follows_restore {
         match checkpoint {
             None => Err("it has read another cluster, or files"),
             Some(Checkpoint { consistent: false, .. }) => Err("it is not complete"),
-            Some(_)
-                if !has_tables(&identity, settings.event_filter.table_filter.lists(), renames) =>
-            {
+            Some(_) if !RestoredTables::parse(&identity).covers(&own_tables) => {
                 Err("it has other tables or other names")
             }
             Some(checkpoint) => Ok(checkpoint.commit_ts),
@@ -85,64 +83,4 @@ async fn read_restore(
     let checkpoint =
         text.map(|text| binlog_sink::checkpoint_of_row(cluster.0, &text)).transpose()?.flatten();
     Ok(identity.map(|identity| (identity, checkpoint)))
-}
-
-/// Whether the restore that `identity` describes covers all tables of a filter, under the same
-/// names. Patterns are compared as strings, so false negatives are possible.
-fn has_tables(identity: &str, filter: &FilterLists, renames: Vec<String>) -> bool {
-    let set = |names: Vec<String>| -> BTreeSet<String> {
-        names.iter().map(|name| name.to_lowercase().replace('\\', "/")).collect()
-    };
-    let listed = |label: &str| {
-        let list =
-            identity.split(", ").find_map(|part| part.strip_prefix(label)).unwrap_or_default();
-        set(list.split_whitespace().map(str::to_owned).collect())
-    };
-    let joined = |tables: &[(String, String)]| {
-        set(tables.iter().map(|(database, table)| format!("{database}.{table}")).collect())
-    };
-    let databases = listed("databases ");
-    let tables = listed("tables ");
-    let has_table = |name: &String| {
-        tables.contains(name)
-            || name.split_once('.').is_some_and(|(database, _)| databases.contains(database))
-    };
-    let has_selected = (!filter.do_dbs.is_empty() || !filter.do_tables.is_empty())
-        && set(filter.do_dbs.clone()).is_subset(&databases)
-        && joined(&filter.do_tables).iter().all(has_table);
-    let has_everything = databases.is_empty() && tables.is_empty();
-    (has_everything || has_selected)
-        && listed("without databases ").is_subset(&set(filter.ignore_dbs.clone()))
-        && listed("without tables ").is_subset(&joined(&filter.ignore_tables))
-        && listed("renamed ") == set(renames)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_restore_must_have_all_tables_of_the_drainer() {
-        let all = FilterLists::default();
-        let shop = FilterLists { do_dbs: vec!["Shop".into()], ..FilterLists::default() };
-        let orders = FilterLists {
-            do_tables: vec![("shop".into(), "orders".into())],
-            ..FilterLists::default()
-        };
-        for (restored, expected) in [
-            (", change by change", [true, true, true]),
-            (", databases crm shop", [false, true, true]),
-            (", tables shop.orders", [false, false, true]),
-            (", without tables shop.orders", [false; 3]),
-            (", renamed shop:store", [false; 3]),
-        ] {
-            let identity = format!("cluster 1, after 0, through 9{restored}");
-            assert_eq!(
-                [&all, &shop, &orders].map(|filter| has_tables(&identity, filter, Vec::new())),
-                expected,
-                "{restored}"
-            );
-        }
-        assert!(has_tables("cluster 1, renamed shop:store", &all, vec!["shop:store".into()]));
-    }
 }

@@ -90,7 +90,8 @@ impl fmt::Display for Error {
                 "another restore into this downstream was interrupted: {interrupted}. This \
                  restore is: {requested}. To finish the other one, run its command again (if it \
                  has a time without a date, add the date of that day). To leave it incomplete and \
-                 start this one, add -restart"
+                 start this one, add -restart. A rescue has no such flag, so drop the table \
+                 tidb_binlog_reparo.restore instead"
             ),
             Error::ContinueNeedsDatabase => write!(
                 f,

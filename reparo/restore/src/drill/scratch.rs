@@ -39,8 +39,8 @@ impl Scratch {
         } else if RestoreTable::read_unlocked(destination).await?.is_some() {
             return Err(Error::Config(format!(
                 "a drill would delete the progress of another restore on this server. Use another \
-                 server, or drop the database {SCHEMA} there if you no longer need to continue \
-                 that restore"
+                 server, or drop the table {SCHEMA}.restore there if you no longer need to \
+                 continue that restore"
             )));
         }
         let existing = scratch.session.read(definitions::databases()).await;

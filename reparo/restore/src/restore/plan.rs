@@ -73,7 +73,9 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
     let allow_gaps = settings.range.allow_gaps;
     let preview = RestorePreview::open(settings).await?;
     let start = match &preview {
-        Some(preview) if settings.continue_last => Some(continue_after(&preview.last_restore)?),
+        Some(preview) if settings.continue_last => {
+            Some(continue_after(&preview.last_restore, &settings.tables_text)?)
+        }
         None if settings.continue_last => return Err(Error::ContinueNeedsDatabase),
         _ => None,
     };

@@ -35,7 +35,7 @@ pub async fn restore(
     settings.check_stop()?;
     let mut state = if settings.continue_last { RestoreState::open(settings).await? } else { None };
     let start = match &state {
-        Some(state) => Some(continue_after(&state.last_restore)?),
+        Some(state) => Some(continue_after(&state.last_restore, &settings.tables_text)?),
         None if settings.continue_last => return Err(Error::ContinueNeedsDatabase),
         None => None,
     };

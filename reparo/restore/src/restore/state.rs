@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use binlog_error::Error;
 use binlog_range::{CheckedRange, RangeFeed};
-use binlog_sink::{RecycleBin, Sink, SinkOptions};
+use binlog_sink::{RecycleBin, RestoredTables, Sink, SinkOptions};
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::Destination;
 use binlog_sql_client::literal::without_backslashes;
@@ -232,13 +232,29 @@ impl ResumePoint {
 
 /// Returns the position at which `-continue` starts: the end of the last restore. If that restore
 /// was interrupted, returns its start, so that the new run resumes it.
-pub(crate) fn continue_after(last_restore: &Option<RestoreRow>) -> Result<CommitTs, Error> {
-    match last_restore {
-        None => Err(Error::Config(
-            "-continue: nothing was restored into this downstream yet".to_owned(),
-        )),
-        Some(last) if last.stage == Stage::Finished => Ok(last.through),
-        Some(last) => {
+///
+/// `tables_text` describes the tables of the new restore. The position applies only to the tables of
+/// the last one, so starting there would skip changes of any others.
+pub(crate) fn continue_after(
+    last_restore: &Option<RestoreRow>,
+    tables_text: &str,
+) -> Result<CommitTs, Error> {
+    let Some(last) = last_restore else {
+        let text = "-continue: nothing was restored into this downstream yet";
+        return Err(Error::Config(text.to_owned()));
+    };
+    let is_covered =
+        RestoredTables::parse(&last.identity).covers(&RestoredTables::parse(tables_text));
+    match last.stage {
+        // A restore that has started resumes only if the whole command is the same.
+        Stage::Finished | Stage::Requested if !is_covered => Err(Error::Config(format!(
+            "-continue: the last restore into this downstream had other tables or other names: {}. \
+             Only its position is saved. Replace -continue with -after-tso and the commit_ts at \
+             which the last restore of these tables ended. `reparo actions` shows that",
+            last.identity
+        ))),
+        Stage::Finished => Ok(last.through),
+        Stage::Requested | Stage::Started => {
             last.after.ok_or_else(|| Error::UnknownStart { interrupted: last.identity.clone() })
         }
     }
@@ -331,14 +347,42 @@ mod tests {
             first_event: None,
             gaps: Vec::new(),
         };
-        assert!(continue_after(&None).unwrap_err().to_string().contains("nothing was restored"));
-        assert_eq!(continue_after(&Some(row(Stage::Finished, Some(5)))).unwrap(), CommitTs::new(9));
+        assert!(
+            continue_after(&None, "").unwrap_err().to_string().contains("nothing was restored")
+        );
+        assert_eq!(
+            continue_after(&Some(row(Stage::Finished, Some(5))), "").unwrap(),
+            CommitTs::new(9)
+        );
         for interrupted in [Stage::Started, Stage::Requested] {
-            assert_eq!(continue_after(&Some(row(interrupted, Some(5)))).unwrap(), CommitTs::new(5));
+            assert_eq!(
+                continue_after(&Some(row(interrupted, Some(5))), "").unwrap(),
+                CommitTs::new(5)
+            );
             assert!(matches!(
-                continue_after(&Some(row(interrupted, None))),
+                continue_after(&Some(row(interrupted, None)), ""),
                 Err(Error::UnknownStart { .. })
             ));
         }
+    }
+
+    #[test]
+    fn only_the_tables_of_the_last_restore_can_continue() {
+        let continues = |last: &str, next| {
+            let row = RestoreRow {
+                identity: format!("cluster 1, after 5, through 9{last}"),
+                stage: Stage::Finished,
+                after: None,
+                through: CommitTs::new(9),
+                first_event: None,
+                gaps: Vec::new(),
+            };
+            continue_after(&Some(row), next).is_ok()
+        };
+        assert!(continues(", databases a b, change by change", ", databases b a"));
+        assert!(continues("", ", databases a") && continues(", databases a", ", tables a.t"));
+        assert!(!continues(", databases a", "") && !continues(", tables b.t", ", databases a"));
+        assert!(!continues(", databases a", ", databases a, renamed a:b"));
+        assert!(!continues(", tables a.t for undo -with-ddl -txn 10", ", tables a.t"));
     }
 }

@@ -15,6 +15,7 @@ use binlog_restore::{
     restore_with_original_definitions,
 };
 use binlog_runner::backup_to_load::BackupToLoad;
+use binlog_sink::FOR_DDL_UNDO;
 use binlog_snapshot::{LoadTable, SelectedBackup, SnapshotReader};
 use binlog_sql_client::literal::without_backslashes;
 use binlog_sql_client::names::backtick;
@@ -132,7 +133,7 @@ impl BackupSource {
             memory: run.settings.memory.clone(),
             workers: WORKERS,
             tables_text: format!(
-                ", tables {} for undo -with-ddl -txn {}",
+                ", tables {}{FOR_DDL_UNDO}{}",
                 listed.join(" "),
                 run.ddl.commit_ts
             ),

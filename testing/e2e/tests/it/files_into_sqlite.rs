@@ -79,6 +79,26 @@ async fn files_of_the_original_restore_the_source() {
 }
 
 #[test]
+fn a_restore_does_not_continue_from_the_position_of_other_tables() {
+    let dir = files_of_the_original("types");
+    let restore = |flags: &[&str]| reparo("restore", dir.path(), flags);
+    let middle = fixtures::points("types").unwrap()["mid"].tso;
+    restore(&["-db=types", &format!("-stop-tso={middle}")]).unwrap();
+    restore(&["-db=types_v1"]).unwrap();
+    let refused = restore(&["-db=types", "-continue"]).unwrap_err();
+    assert!(refused.contains("had other tables"), "{refused}");
+
+    let into = format!("-into=sqlite:{}/a.db", dir.path().display());
+    let actions = Command::new(program("reparo")).args(["actions", &into]).output().unwrap();
+    let (actions, _) = output_of(actions).unwrap();
+    assert!(actions.matches(&middle.to_string()).count() > 1, "{actions}");
+    restore(&["-db=types", &format!("-after-tso={middle}")]).unwrap();
+    // The range is now empty, and so does not contain the name.
+    restore(&["-db=types", "-continue"]).unwrap();
+    reparo("check", dir.path(), &["-db=types"]).unwrap();
+}
+
+#[test]
 fn a_restore_from_files_warns_of_a_ttl() {
     let dir = files_of_the_original("types");
     let (_, messages) = reparo("restore", dir.path(), &["-table=types_tidb.ttlt"]).unwrap();
