@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use super::next_ddl::NextDdlFinder;
 use super::requirements::DestinationRequirements;
 use super::settings::RestoreSettings;
-use super::state::{RestorePreview, continue_after};
+use super::state::{RestorePreview, allow_idle_tables, continue_after};
 use crate::restore::live::{InPlace, LiveDataCheck};
 
 const MAX_DDL_LINES: usize = 200;
@@ -80,7 +80,9 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
         _ => None,
     };
     // Allow gaps, because the plan lists all of them. A restore would stop at the first.
-    let range_settings = RangeSettings { allow_gaps: true, ..settings.range_after(start)? };
+    let mut range_settings = RangeSettings { allow_gaps: true, ..settings.range_after(start)? };
+    let last_restore = preview.as_ref().and_then(|preview| preview.last_restore.as_ref());
+    allow_idle_tables(&mut range_settings, settings, last_restore);
     let mut checked_range = CheckedRange::open_unchecked(&range_settings).await?;
     let mut refusals: Vec<String> = Vec::new();
     if let Err(refusal) = settings.check_stop() {

@@ -3,7 +3,7 @@
 use binlog_catalog::Event;
 use binlog_error::Error;
 use binlog_pump_client::EventBatch;
-use binlog_range::{CheckedRange, RangeReader};
+use binlog_range::{CheckedRange, RangeReader, RangeSettings};
 use binlog_runner::Context;
 use binlog_runner::counts::Counts;
 use binlog_runner::progress_bar::ProgressBar;
@@ -17,7 +17,7 @@ use super::foreign_keys::drop_from_copies;
 use super::preflight::check_destination;
 use super::repetition::{REPETITION_NOTE, resume_if_repeated};
 use super::settings::RestoreSettings;
-use super::state::{RestoreState, ResumePoint, continue_after};
+use super::state::{RestoreState, ResumePoint, allow_idle_tables, continue_after};
 use crate::restore::live::{InPlace, LiveDataCheck, Position};
 
 /// Restores a range. Fails early if `context` is stopped. Adds an entry to `log` before modifying
@@ -39,7 +39,10 @@ pub async fn restore(
         None if settings.continue_last => return Err(Error::ContinueNeedsDatabase),
         None => None,
     };
-    let mut checked_range = open_range(settings, start).await?;
+    let mut asked = settings.range_after(start)?;
+    let last_restore = state.as_ref().and_then(|state| state.last_restore.as_ref());
+    allow_idle_tables(&mut asked, settings, last_restore);
+    let mut checked_range = open_range(settings, asked).await?;
     let requested = checked_range.requested_range;
     if requested.is_empty() {
         tracing::warn!("nothing to restore: the range {requested} is empty");
@@ -179,9 +182,8 @@ pub async fn restore(
 /// would leave no position in the destination, from which a drainer or `-continue` can go on.
 async fn open_range(
     settings: &RestoreSettings,
-    start: Option<CommitTs>,
+    asked: RangeSettings,
 ) -> Result<CheckedRange, Error> {
-    let asked = settings.range_after(start)?;
     let opened = CheckedRange::open_unchecked(&asked).await?;
     let range = opened.requested_range;
     let has_backup = settings.backup.is_some() || !settings.loaded_tables.is_empty();

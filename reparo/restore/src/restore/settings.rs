@@ -138,10 +138,6 @@ impl RestoreSettings {
         let mut range = self.range.clone();
         if let Some(start) = start {
             range.bounds = range.bounds.starting_after(start)?;
-            // Files know only the names that occur in the range, and a table may have been idle.
-            if range.source.is_files() {
-                range.required_names = Default::default();
-            }
         }
         Ok(range)
     }

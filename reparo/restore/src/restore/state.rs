@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use binlog_error::Error;
-use binlog_range::{CheckedRange, RangeFeed};
+use binlog_range::{CheckedRange, RangeFeed, RangeSettings};
 use binlog_sink::{RecycleBin, RestoredTables, Sink, SinkOptions};
 use binlog_snapshot::SCHEMA;
 use binlog_sql_client::Destination;
@@ -257,6 +257,22 @@ pub(crate) fn continue_after(
         Stage::Requested | Stage::Started => {
             last.after.ok_or_else(|| Error::UnknownStart { interrupted: last.identity.clone() })
         }
+    }
+}
+
+/// Skips the check of table names in files, if `-continue` has the same tables as the last restore.
+/// Files know only the names that occur in the range, and a table may have been idle. A new name is
+/// still checked, because it may be mistyped.
+pub(crate) fn allow_idle_tables(
+    range: &mut RangeSettings,
+    settings: &RestoreSettings,
+    last_restore: Option<&RestoreRow>,
+) {
+    let tables = RestoredTables::parse(&settings.tables_text);
+    let is_same =
+        last_restore.is_some_and(|last| tables.covers(&RestoredTables::parse(&last.identity)));
+    if settings.continue_last && is_same && range.source.is_files() {
+        range.required_names = Default::default();
     }
 }
 

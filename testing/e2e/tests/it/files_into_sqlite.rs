@@ -95,6 +95,8 @@ fn a_restore_does_not_continue_from_the_position_of_other_tables() {
     restore(&["-db=types", &format!("-after-tso={middle}")]).unwrap();
     // The range is now empty, and so does not contain the name.
     restore(&["-db=types", "-continue"]).unwrap();
+    let mistyped = restore(&["-table=types.mistyped", "-continue"]).unwrap_err();
+    assert!(mistyped.contains("no such name"), "{mistyped}");
     reparo("check", dir.path(), &["-db=types"]).unwrap();
 }
 
